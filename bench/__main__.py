@@ -46,8 +46,8 @@ FIGURES: Mapping[str, Figure] = {
 }
 LONG = frozenset({"bodies", "console", "day", "growth"})
 QUICK = Size(
-    records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=800_000, accounts=100_000,
-    console_rows=200_000,    day_records=16_400, day_files=200, large_bodies=20, large_files=8,
+    records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
+    console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8,
     mails=4_000, entrance_seconds=5,
 )  # fmt: skip
 
@@ -55,21 +55,18 @@ QUICK = Size(
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     parser.add_argument("--quick", action="store_true", help="small numbers, one round: does it work?")
-    parser.add_argument("--growth", action="store_true", help="also fill a store to 10 million rows (minutes, 10 GB)")
-    parser.add_argument("--growth-rows", type=int, help="fill it to that many instead")
-    parser.add_argument("--growth-at", metavar="STORE", help="go on filling this file or database, and leave it there")
+    parser.add_argument("--growth-rows", type=int, help="growth: stop at so many fills, not at 30 million")
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
     parser.add_argument("--projected", action="store_true", help="files: the scheduler also computes treatments")
     asked = parser.parse_args()
-    names = asked.only or [name for name in FIGURES if name not in LONG or (name == "growth" and asked.growth)]
+    names = asked.only or [name for name in FIGURES if name not in LONG]
     size = QUICK if asked.quick else Size()
     size = replace(
         size,
         rounds=asked.rounds or size.rounds,
         projected=asked.projected,
         growth_rows=asked.growth_rows or size.growth_rows,
-        growth_at=asked.growth_at or "",
     )
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.WARNING))
     print(f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}; medians of {size.rounds} round(s)")

@@ -8,8 +8,10 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import partial
+from pathlib import Path
 
 from bench.figures import Row, Size
 from bench.stage import Stage
@@ -22,6 +24,7 @@ from tests.helpers.web import Browser
 from workers.factory import open_store
 from workers.settings import load_settings
 from workers.web.console.app import ROUTES, console_app
+from workers.web.console.visit import Site
 from workers.web.role import new_link
 
 _STEP = 500_000
@@ -87,35 +90,48 @@ async def measured(where: str) -> list[Row]:
             address = path
             for name, value in known.items():
                 address = address.replace(name, value)
-
-            async def open_page(address: str = address) -> None:
-                site.snapshots.forget()
-                answer = await people[0].get(address)
-                assert answer.status == 200, address
-
-            found.append((f"{engine}: {path}, median / longest ms", await _timed(open_page), _TARGET))
-
-        async def watch() -> None:
-            site.snapshots.forget()
-            await asyncio.gather(*(one.get("/") for one in people))
-
-        found.append((f"{engine}: / for ten people at once, median / longest ms", await _timed(watch), _TARGET))
+            times = await timed(partial(_open, site, people[:1], address))
+            found.append((f"{engine}: {path}, median / longest ms", _shown(times), _TARGET))
+        times = await timed(partial(_open, site, people, "/"))
+        found.append((f"{engine}: / for ten people at once, median / longest ms", _shown(times), _TARGET))
 
         async def read_status() -> None:
             site.snapshots.forget()
             await site.snapshots.latest()
 
         found.append(
-            (f"{engine}: the queries of pmp status, median / longest ms", await _timed(read_status), "target 200")
+            (
+                f"{engine}: the queries of pmp status, median / longest ms",
+                _shown(await timed(read_status)),
+                "target 200",
+            )
         )
 
-    async def status() -> None:
-        command = [sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())", "status"]
-        await asyncio.to_thread(
-            subprocess.run, command, env=os.environ | {"PMP_STORE": where}, check=True, capture_output=True
-        )
+    return [
+        *found,
+        (f"{engine}: pmp status with the start of Python, median / longest ms", _shown(await status_times(where)), ""),
+    ]
 
-    return [*found, (f"{engine}: pmp status with the start of Python, median / longest ms", await _timed(status), "")]
+
+async def now_page_times(where: str) -> list[float]:
+    """Return the milliseconds of the page Now, each time with a new snapshot."""
+    settings = load_settings(store=where)
+    async with open_store(settings) as store:
+        site = site_of(store, settings)
+        return await timed(partial(_open, site, [await _signed_in(Browser(console_app(site)), store)], "/"))
+
+
+async def status_times(where: str) -> list[float]:
+    """Return the milliseconds of `pmp status` as a process, without a broker."""
+    command = [Path(sys.executable).with_name("pmp"), "status"]
+    run = partial(subprocess.run, command, env=os.environ | {"PMP_STORE": where}, check=True, capture_output=True)
+    return await timed(partial(asyncio.to_thread, run), 5)
+
+
+async def _open(site: Site, people: Sequence[Browser], address: str) -> None:
+    site.snapshots.forget()
+    for answer in await asyncio.gather(*(one.get(address) for one in people)):
+        assert answer.status == 200, address
 
 
 async def _signed_in(one: Browser, store: Store) -> Browser:
@@ -124,10 +140,15 @@ async def _signed_in(one: Browser, store: Store) -> Browser:
     return one
 
 
-async def _timed(act: Callable[[], Awaitable[None]]) -> str:
+async def timed(act: Callable[[], Awaitable[object]], number: int = _ASKED) -> list[float]:
+    """Do something several times, and return the milliseconds of each time."""
     times = []
-    for _ in range(_ASKED):
+    for _ in range(number):
         begun = time.perf_counter()
         await act()
         times.append((time.perf_counter() - begun) * 1000)
+    return times
+
+
+def _shown(times: Sequence[float]) -> str:
     return f"{statistics.median(times):,.0f} / {max(times):,.0f}"

@@ -37,9 +37,7 @@ class Size:
     seconds: int = 20
     big_file_records: int = 50_000
     rounds: int = 3
-    growth_rows: int = 10_000_000
-    growth_at: str = ""
-    """A store that ``growth`` fills further and keeps. Without it, ``growth`` fills two new stores."""
+    growth_rows: int = 30_000_000
     accounts: int = 1_000_000
     console_rows: int = 10_000_000
     day_records: int = 1_640_000

@@ -1,135 +1,164 @@
-"""Measure whether the store gets slower as it fills. No broker is used: the processor gets files of 5,000 records.
-
-The scheduler computes treatments at the same time. Each step has 100,000 records. Two times are measured: until the records are
-stored, and until the projection has counted them. The steps between the first and the last ones run without the projection.
-"""
+"""Measure whether the system gets slower as its store fills: storing, projection, histories, `pmp status` and the console."""
 
 from __future__ import annotations
 
-import asyncio
+import json
 import os
+import statistics
 import time
-from collections.abc import Sequence
-from concurrent.futures import Executor, ProcessPoolExecutor, ThreadPoolExecutor
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import NamedTuple
+from pathlib import Path
 
+from bench import state
+from bench.console import now_page_times, status_times, timed
+from bench.curves import Results, draw
 from bench.figures import Row, Size
-from bench.load import DRUGS, FILE_KIND, state_file
+from bench.histories import Site, new_site
+from bench.load import FILE_KIND
 from bench.stage import Stage
-from messages.codec import Limits
+from handlers.reviews.patient_identity import patient_key, sounds_of
 from messages.envelope import ASAP, Envelope
-from messages.errors import Misconfigured
-from store.contract import Store, is_postgres
-from store.dispensing import drugs
-from store.reviews import projection_progress
+from store.contract import Value, is_postgres
+from store.statements import statements
+from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database, postgres_server
+from workers.bootstrap import processor_of
 from workers.consuming.attempt import Attempt
-from workers.consuming.processor import Processor
-from workers.factory import open_store, programme_of
-from workers.scheduling.projection import TreatmentsProjection
-from workers.settings import Settings, load_settings
+from workers.factory import now, open_store
+from workers.runtime.process import spare_collector
+from workers.settings import load_settings
 
-_FILE_RECORDS = 5_000
-_STEP_FILES = 20
-_STEP_RECORDS = _FILE_RECORDS * _STEP_FILES
-_STEP_DAYS = 5
-_MEASURED = 3  # The very first step does not count, because its tables are empty.
-_SENDER = "bench"
-_CATCH_UP_SECONDS_MAX = 7200.0
-
-
-class _Step(NamedTuple):
-    """The seconds until a step's records were stored, and until they were counted."""
-
-    stored_seconds: float
-    counted_seconds: float
+_SIZES = (200_000, 1_000_000, 10_000_000, 20_000_000, 30_000_000)
+_SQLITE_FILLS_MAX = 10_000_000
+_FILE_RECORDS, _FILES = 5_000, 10
+_POSTGRES = (
+    "shared_buffers = '4GB'",
+    "max_wal_size = '8GB'",
+    "checkpoint_timeout = '30min'",
+    "work_mem = '64MB'",
+    "fsync = on",
+)
+"""The settings of a real server. The private one is made for tests."""
+_PICTURE = Path(".local/growth.svg")
 
 
 async def growth(stage: Stage, size: Size) -> list[Row]:
-    """Return the rates on SQLite and PostgreSQL, first with little data and then with the most data."""
-    if size.growth_at:
-        return await _grown(size.growth_at, stage, size)
-    rows = await _grown(str(await stage.fresh_store()), stage, size)
+    """Print all figures for each size of both stores, and draw them."""
+    spare_collector()  # as each process of the product does
+    sizes = [fills for fills in _SIZES if fills <= size.growth_rows]
+    file = await stage.fresh_store()
+    results = {"SQLite": await _grow(stage, str(file), [one for one in sizes if one <= _SQLITE_FILLS_MAX], size)}
+    file.unlink()
     with postgres_server(print) as server:
+        if server.node is not None:
+            async with open_store(load_settings(store=server.url)) as store:
+                for setting in _POSTGRES:
+                    await change(store, f"ALTER SYSTEM SET {setting}")
+            server.node.stop()
+            server.node.start()
         async with own_database(server.url, f"bench_growth_{os.getpid()}") as url:
-            return rows + await _grown(url, stage, size)
+            results["PostgreSQL"] = await _grow(stage, f"{url}?statement_timeout=0", sizes, size)
+    _PICTURE.parent.mkdir(exist_ok=True)
+    _PICTURE.write_text(draw(results))
+    return [("the curves are in", str(_PICTURE), "")]
 
 
-async def _grown(where: str, stage: Stage, size: Size) -> list[Row]:
-    engine = "PostgreSQL" if is_postgres(where) else "SQLite"
-    settings = load_settings(amqp_url=stage.amqp_url, store=where, publishers={_SENDER: ("dispensation.*",)})
-    last = size.growth_rows // _STEP_RECORDS
-    early: list[_Step] = []
-    async with open_store(settings) as store:
-        await store.migrate()
-        filled = (await store.read(projection_progress.horizon)).seq // _STEP_FILES
-        with ThreadPoolExecutor(2) as threads, ProcessPoolExecutor(1) as maker:
-            filling = _Filling(store, settings, threads, maker, last)
-            if not filled:
-                await store.write(partial(drugs.put_all, drugs=DRUGS, now=datetime.now(UTC)))
-                with stage.process("bench.worker", where, "scheduler"):
-                    early = [await filling.measured(no) for no in range(_MEASURED + 1)][1:]
-                filled = _MEASURED + 1
-            for no in range(filled, last - _MEASURED):
-                await filling.stored(no)
-            with stage.process("bench.worker", where, "scheduler"):
-                print(f"{engine}: caught up in {await filling.caught_up():,.0f} s", flush=True)
-                late = [await filling.measured(no) for no in range(max(filled, last - _MEASURED), last)]
-    return [
-        (f"{engine}, with projection: records/s {what} at {rows:,} rows", f"{_rate(seconds):,.0f}", "")
-        for rows, steps in ((_MEASURED * _STEP_RECORDS, early), (size.growth_rows, late))
-        if steps  # A store from an earlier run has no first steps.
-        for what, seconds in zip(("stored", "stored and counted"), zip(*steps, strict=True), strict=True)
-    ]
+async def _grow(stage: Stage, where: str, sizes: list[int], size: Size) -> Results:
+    results = {}
+    async with new_site(stage, where) as site:
+        for fills in sizes:
+            await site.grow(fills // state.FILLS_PER_PERSON)
+            for statement in (
+                ("VACUUM ANALYZE", "CHECKPOINT") if is_postgres(where) else ("PRAGMA wal_checkpoint(TRUNCATE)",)
+            ):
+                await change(site.store, statement)
+            print(f"{'PostgreSQL' if is_postgres(where) else 'SQLite'}, {fills:,} fills", flush=True)
+            results[fills] = await _measure(site, size)
+            for name, value in results[fills].items():
+                print(f"  {name:<50} {value:>10,.1f}", flush=True)
+        await _print_plans(site)
+    return results
 
 
-@dataclass(frozen=True, slots=True)
-class _Filling:
-    """A store that gets 20 files in each step. ``last`` is the number of today's step."""
+async def _measure(site: Site, size: Size) -> dict[str, float]:
+    await _store_files(site)  # The first files warm up the store.
+    await site.project()
+    found = {"records stored a second": await _store_files(site)}
+    begun = _cpu_seconds()
+    await site.project()
+    found["projection, records per CPU second"] = _FILES * _FILE_RECORDS / (_cpu_seconds() - begun)
+    asked = _questions()["fills.of_keys"]
+    found["all fills of a patient, ms"] = statistics.median(
+        await timed(lambda: site.store.read(lambda tx: tx.rows("fills.of_keys", **asked)))
+    )
+    # In a real state few persons are new. Here the scheduler would compare thousands of them with all others.
+    await change(site.store, "UPDATE patient_identities SET last_sound = '-' WHERE last_sound = ''")
+    async with site.running("scheduler", "worker") as portal:
+        found["history, p50 ms"], found["history, p99 ms"], _ = await site.times(portal, size.seconds)
+    await site.project()
+    found["console, page Now, ms"] = statistics.median(await now_page_times(site.where))
+    found["pmp status, ms"] = statistics.median(await status_times(site.where))
+    query = (
+        "pg_database_size(current_database())"
+        if is_postgres(site.where)
+        else "page_count * page_size FROM pragma_page_count, pragma_page_size"
+    )
+    return found | {"disk, GB": (await rows(site.store, f"SELECT {query}"))[0][0] / 1e9}
 
-    store: Store
-    settings: Settings
-    threads: Executor
-    maker: Executor
-    last: int
 
-    async def measured(self, no: int) -> _Step:
-        """Store a step and wait until it is counted. Return both times."""
-        stored = await self.stored(no)
-        return _Step(stored, stored + await self.caught_up())
-
-    async def stored(self, no: int) -> float:
-        """Store a step. Return the time, without that for making the files."""
-        day = self._day(no)
-        make = partial(state_file, records=_FILE_RECORDS, now=day)
-        loop = asyncio.get_running_loop()
-        making = [loop.run_in_executor(self.maker, make, no * _STEP_FILES + place) for place in range(_STEP_FILES)]
-        bodies = await asyncio.gather(*making)
-        processor = Processor(self.store, programme_of(self.settings), lambda: day, self.threads, Limits())
+async def _store_files(site: Site) -> float:
+    """Store reviews, and then the files that they belong to. Return the records a second."""
+    files, at, people = [next(site.files) for _ in range(_FILES)], now(), max(site.people, state.PEOPLE)
+    for file in files:
+        await site.store.write(partial(state.add_reviews, file=file, records=_FILE_RECORDS, now=at, people=people))
+    bodies = {file: state.state_file(file, _FILE_RECORDS, at, people) for file in files}
+    with ThreadPoolExecutor(2) as threads:
+        processor = processor_of(load_settings(publishers={"bench": ("dispensation.*",)}), site.store, threads)
         begun = time.perf_counter()
-        for place, body in enumerate(bodies):
-            envelope = Envelope(f"growth-{no}-{place}", FILE_KIND, _SENDER, body, content_type=ASAP)
-            await processor.process(Attempt([envelope], day))
-        return time.perf_counter() - begun
-
-    async def caught_up(self) -> float:
-        """Wait until the projection has counted everything. Return the time."""
-        begun = time.perf_counter()
-        projection = TreatmentsProjection(
-            self.store, programme_of(self.settings), lambda: self._day(self.last), _SENDER
-        )
-        while not await projection.is_done():
-            if time.perf_counter() - begun > _CATCH_UP_SECONDS_MAX:
-                raise Misconfigured("The projection does not keep up, or does not run.")
-            await asyncio.sleep(0.1)
-        return time.perf_counter() - begun
-
-    def _day(self, no: int) -> datetime:
-        return datetime.now(UTC) - timedelta(days=(self.last - no) * _STEP_DAYS)
+        for file, body in bodies.items():
+            await processor.process(
+                Attempt([Envelope(f"growth-{file}", FILE_KIND, "bench", body, content_type=ASAP)], at)
+            )
+        seconds = time.perf_counter() - begun
+    stored = await rows(
+        site.store,
+        f"SELECT count(*) FROM dispensations WHERE seq > (SELECT max(seq) - {_FILES} FROM inbox) AND seq > 0",
+    )
+    assert stored == [(_FILES * _FILE_RECORDS,)], stored
+    return _FILES * _FILE_RECORDS / seconds
 
 
-def _rate(seconds: Sequence[float]) -> float:
-    return len(seconds) * _STEP_RECORDS / sum(seconds)
+def _cpu_seconds() -> float:
+    """Return the processor time of this process and of the PostgreSQL server that it started."""
+    parents, ticks = {os.getpid()}, 0
+    for stat in sorted(Path("/proc").glob("[0-9]*/stat"), key=lambda path: int(path.parent.name)):
+        try:
+            name, _, rest = stat.read_text().rpartition(")")
+        except OSError:
+            continue
+        fields = rest.split()
+        if int(fields[1]) in parents:
+            parents.add(int(stat.parent.name))
+            ticks += sum(map(int, fields[11:15])) if name.endswith("(postgres") else 0  # with children that have ended
+    return time.process_time() + ticks / os.sysconf("SC_CLK_TCK")
+
+
+def _questions() -> dict[str, dict[str, Value]]:
+    """Return the statements that find a patient and read all fills, with their parameters."""
+    who = state.person(4710)
+    return {
+        "identities.candidates": {"born_on": who.born_on, "is_animal": 0, "sounds": sounds_of(*who[:2]), "zip": ""},
+        "fills.of_keys": {
+            "keys": json.dumps([patient_key(who)]), "from_month": 0, "to_month": 999912, "from_on": "", "to_on": "9999",
+            "most": 2001,
+        },
+    }  # fmt: skip
+
+
+async def _print_plans(site: Site) -> None:
+    for name, values in _questions().items():
+        statement = statements("postgres" if is_postgres(site.where) else "sqlite")[name]
+        explain = "EXPLAIN (ANALYZE, COSTS OFF)" if is_postgres(site.where) else "EXPLAIN QUERY PLAN"
+        plan = await rows(site.store, f"{explain} {statement.sql}", *statement.ordered(values))
+        print(name, *(row[-1] for row in plan), sep="\n  ", flush=True)

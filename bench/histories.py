@@ -5,139 +5,154 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import random
 import time
-from collections.abc import Sequence
-from datetime import date, datetime, timedelta
-from itertools import cycle
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import ExitStack, asynccontextmanager
+from dataclasses import dataclass, field
+from datetime import date
+from itertools import count
 from typing import Final
 
+from bench import state
 from bench.figures import Row, Size
-from bench.load import FILE_KIND, FILE_QUEUE, dea_number, file_bodies, fill, made_at
-from bench.stage import Stage, reading
-from messages.errors import Misconfigured
+from bench.load import FILE_KIND, FILE_QUEUE, dea_number, fill
+from bench.stage import Stage
+from handlers.context import Programme
+from handlers.policy import Policy
+from handlers.secrets import Vault
 from messages.history import Criteria
-from store.sqlite import open_sqlite
-from tests.helpers.asap_writer import Dispensing, write_transaction
+from store.contract import Store, is_postgres
+from tests.helpers.databases import change
 from tests.helpers.people import open_account
-from workers import factory
 from workers.client import Publisher
+from workers.factory import now, open_store, use_patient_secret
 from workers.history_client import HistoryClient
+from workers.scheduling.projection import TreatmentsProjection
+from workers.settings import load_settings
 
-PATIENTS: Final = 200
-FILLS: Final = 30
-DOCTORS: Final = 60
+_PEOPLE: Final = 10_000
+_DOCTORS: Final = 400
 """One user may make 30 searches in ten minutes."""
-_ASKED_A_SECOND: Final = 20
-_AT_ONCE: Final = 8
+_ASKED_A_SECOND, _AT_ONCE = 20, 8
+_FILE_RECORDS, _FILES_A_SECOND = 500, 2
+"""At this rate, a day of the United States arrives in half an hour."""
+_KEYS: Final = json.dumps({"bench": base64.b64encode(bytes(32)).decode()})
+
+
+@dataclass(slots=True)
+class Site:
+    """A store with persons, and the doctors who ask for them."""
+
+    stage: Stage
+    where: str
+    store: Store
+    people: int = 0
+    files: Iterator[int] = field(default_factory=count)
+    _requests: Iterator[int] = field(default_factory=count)
+
+    async def grow(self, people: int) -> None:
+        """Add persons until there are so many."""
+        async with open_store(load_settings(store=self.where)) as loading:
+            for setting in (
+                ()
+                if is_postgres(self.where)
+                else ("cache_size=-2000000", "synchronous=OFF", "wal_autocheckpoint=100000")
+            ):
+                await change(loading, f"PRAGMA {setting}")
+            await state.add_people(loading, range(self.people, people), now().date())
+        self.people = people
+
+    async def project(self) -> None:
+        """Run the projection in this process until everything is counted."""
+        projection = TreatmentsProjection(self.store, Programme(Policy(), Vault({}), ()), now, "bench", lease_seconds=1)
+        while not await projection.is_done():
+            if not await projection.run_once():
+                await asyncio.sleep(0.1)
+
+    @asynccontextmanager
+    async def running(self, *processes: str) -> AsyncIterator[Publisher]:
+        """Run processes, each with its roles, and provide a portal. Its first questions warm up the worker."""
+        with ExitStack() as stack:
+            for roles in processes:
+                last = stack.enter_context(
+                    self.stage.process("bench.worker", self.where, *roles.split(), PMP_REPORT_KEYS=_KEYS)
+                )
+            await self.stage.consumed(FILE_QUEUE, last)
+            async with Publisher(self.stage.amqp_url, app_id="bench") as portal:
+                await self.rate(portal, 40)
+                yield portal
+
+    async def times(self, portal: Publisher, seconds: int, *, is_burst: bool = False) -> Sequence[float]:
+        """Return p50, p99 and the longest time of an answer in milliseconds. Files arrive steadily, or all at once."""
+        bodies = [
+            state.state_file(next(self.files), _FILE_RECORDS, now(), self.people)
+            for _ in range(seconds * _FILES_A_SECOND)
+        ]
+        began, asked = time.monotonic(), []
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(
+                fill(self.stage.amqp_url, FILE_KIND, bodies, pause_seconds=0 if is_burst else 1 / _FILES_A_SECOND)
+            )
+            for place in range(seconds * _ASKED_A_SECOND):
+                await asyncio.sleep(began + place / _ASKED_A_SECOND - time.monotonic())
+                asked.append(tasks.create_task(self._ask(portal)))
+        taken = sorted(one.result() for one in asked)
+        return taken[len(taken) // 2], taken[int(len(taken) * 0.99)], taken[-1]
+
+    async def rate(self, portal: Publisher, number: int) -> float:
+        """Return the answers a second if several users ask without a pause."""
+        waiting, began = iter(range(number)), time.monotonic()
+
+        async def ask_on() -> None:
+            for _ in waiting:
+                await self._ask(portal)
+
+        await asyncio.gather(*(ask_on() for _ in range(_AT_ONCE)))
+        return number / (time.monotonic() - began)
+
+    async def _ask(self, portal: Publisher) -> float:
+        """Ask for a patient with 30 fills or more, and return the milliseconds until the answer was open."""
+        number, began = next(self._requests), time.monotonic()
+        who = state.person(random.Random(-number - 0.5).randrange(0, self.people, 2))
+        patient = Criteria(
+            last_name=who.last_name, first_name=who.first_name, date_of_birth=date.fromisoformat(who.born_on)
+        )
+        answer = await HistoryClient(portal, f"D{number % _DOCTORS}").request(patient)
+        assert answer.report is not None, answer.outcome
+        assert len(answer.report.fills) >= 30
+        return (time.monotonic() - began) * 1000
+
+
+@asynccontextmanager
+async def new_site(stage: Stage, where: str) -> AsyncIterator[Site]:
+    """Provide a store with drugs and doctors, but without patients."""
+    async with open_store(load_settings(store=where)) as store:
+        await store.migrate()
+        await use_patient_secret(store)
+        await state.add_drugs(store, now())
+        for number in range(_DOCTORS):
+            await open_account(store, f"D{number}", dea=dea_number(number))
+        site = Site(stage, where, store)
+        await site.project()
+        yield site
 
 
 async def histories(stage: Stage, size: Size) -> list[Row]:
-    """Return the time from request to answer at 20 a second while files load, and the reports a second without them."""
-    store = await stage.fresh_store()
-    opened = await open_sqlite(store)
-    for number in range(DOCTORS):
-        await open_account(opened, f"D{number}", dea=dea_number(number))
-    await opened.close()
-    await fill(stage.amqp_url, FILE_KIND, [_year_of_fills(factory.now())])
-    keys = json.dumps({"bench": base64.b64encode(bytes(32)).decode()})
-    worker = stage.process("bench.worker", store, "worker", "scheduler", PMP_REPORT_KEYS=keys)
-    with worker as process, reading(store) as count:
-        await stage.consumed(FILE_QUEUE, process)
-        while count() < PATIENTS * FILLS and process.poll() is None:
-            await asyncio.sleep(0.1)
-        async with Publisher(stage.amqp_url, app_id="bench") as portal:
-            asked = cycle(range(PATIENTS * DOCTORS))
-            await _until_found(stage, portal)
-            loading = asyncio.create_task(fill(stage.amqp_url, FILE_KIND, file_bodies(size.files, size.file_records)))
-            taken = await _at_a_rate(portal, [next(asked) for _ in range(size.seconds * _ASKED_A_SECOND)])
-            await loading
-            while await stage.depth(FILE_QUEUE):
-                await asyncio.sleep(0.1)
-            number = size.seconds * 40
-            rate = await _as_fast_as_possible(portal, [next(asked) for _ in range(number)])
-    taken.sort()
-    return [
-        (
-            f"histories of {FILLS} fills, {_ASKED_A_SECOND}/s while files load, p50 / p99 / longest ms",
-            f"{taken[len(taken) // 2]:.0f} / {taken[int(len(taken) * 0.99)]:.0f} / {taken[-1]:.0f}",
-            "aimed at 50 / 300 / 1,000",
-        ),
-        ("histories/s, one worker", f"{rate:,.0f}", "aimed at 100"),
-    ]
-
-
-async def _until_found(stage: Stage, portal: Publisher) -> None:
-    """Wait until the projection has read the file, whose last patient is then found."""
-    patient = Criteria(last_name=_name(PATIENTS - 1), first_name="Robin", date_of_birth=_born_on(PATIENTS - 1))
-    for number in range(DOCTORS * 10):
-        answer = await HistoryClient(portal, f"D{number % DOCTORS}").request(patient)
-        if answer.report is not None and len(answer.report.fills) == FILLS:
-            return
-        await asyncio.sleep(0.2)
-    raise Misconfigured(f"The projection has not read the file. See {stage.folder}.")
-
-
-async def _at_a_rate(portal: Publisher, numbers: Sequence[int]) -> list[float]:
-    began, tasks = time.monotonic(), []
-    for place, number in enumerate(numbers):
-        await asyncio.sleep(max(0, began + place / _ASKED_A_SECOND - time.monotonic()))
-        tasks.append(asyncio.create_task(_ask(portal, number)))
-    return await asyncio.gather(*tasks)
-
-
-async def _as_fast_as_possible(portal: Publisher, numbers: Sequence[int]) -> float:
-    waiting, began = list(numbers), time.monotonic()
-
-    async def ask_on() -> None:
-        while waiting:
-            await _ask(portal, waiting.pop())
-
-    await asyncio.gather(*(ask_on() for _ in range(_AT_ONCE)))
-    return len(numbers) / (time.monotonic() - began)
-
-
-async def _ask(portal: Publisher, number: int) -> float:
-    """Ask for a patient, and return the milliseconds until the answer was open."""
-    began = time.monotonic()
-    patient = Criteria(
-        last_name=_name(number % PATIENTS), first_name="Robin", date_of_birth=_born_on(number % PATIENTS)
-    )
-    answer = await HistoryClient(portal, f"D{number % DOCTORS}").request(patient)
-    assert answer.report is not None, answer.outcome
-    assert len(answer.report.fills) == FILLS
-    return (time.monotonic() - began) * 1000
-
-
-def _name(number: int) -> str:
-    """Return a last name that sounds like no other one."""
-    return "".join("BDFGKLMNPRSTVZ"[number // 14**place % 14] + "AEIOU"[(number + place) % 5] for place in range(4))
-
-
-def _born_on(number: int) -> date:
-    """Return a birth date that nobody else has. In a state of 20 million, about 650 persons share one, but with other names."""
-    return date(1950, 2, 14) + timedelta(days=number * 50)
-
-
-def _year_of_fills(now: datetime) -> bytes:
-    """Return a file with all fills of the patients in the last year."""
-    fixed = {
-        "PAT08": "Robin", "PAT12": "1 Example Street", "PAT14": "Hartford", "PAT15": "CT", "PAT16": "06103",
-        "PAT19": "F", "PAT20": "01", "DSP01": "00", "DSP04": "2", "DSP06": "00",
-        "DSP07": "01", "DSP08": "00093005801", "DSP09": "30", "DSP10": "15", "DSP11": "01", "DSP12": "05",
-        "DSP13": "00", "DSP16": "04", "PRE02": "AS1234563", "PRE05": "Birch", "PRE06": "Kim", "AIR06": "01",
-    }  # fmt: skip
-    made = made_at(now)
-    records = []
-    for number in range(PATIENTS):
-        for place in range(FILLS):
-            day = f"{made - timedelta(days=1 + place * 11):%Y%m%d}"
-            own = {
-                "PAT07": _name(number),
-                "PAT18": f"{_born_on(number):%Y%m%d}",
-                "DSP02": f"H{number}-{place}",
-                "DSP03": day,
-                "DSP05": day,
-            }
-            records.append(Dispensing(fixed | own, ()))
-    pharmacy = {"PHA01": "1234567893", "PHA03": dea_number(1), "PHA04": "EXAMPLE PHARMACY"}
-    return write_transaction("4.2B", "BENCH-HISTORIES", made, [(pharmacy, records)])
+    """Return the reports a second, and the time from request to answer at 20 a second while files load."""
+    rows = []
+    for layout, processes in (("two processes", ("scheduler", "worker")), ("one process", ("scheduler worker",))):
+        async with new_site(stage, str(await stage.fresh_store())) as site:
+            await site.grow(_PEOPLE)
+            async with site.running(*processes) as portal:
+                rows.append(
+                    (f"histories/s, {layout}", f"{await site.rate(portal, size.seconds * 40):,.0f}", "aimed at 100")
+                )
+                for files, is_burst in (("steadily", False), ("at once", True)):
+                    taken = " / ".join(
+                        f"{one:.0f}" for one in await site.times(portal, size.seconds, is_burst=is_burst)
+                    )
+                    rows.append(
+                        (f"  20/s, files arrive {files}, p50 / p99 / longest ms", taken, "aimed at 50 / 300 / 1,000")
+                    )
+    return rows

@@ -6,7 +6,6 @@ They were dispensed yesterday, so nearly all are in time (rule 40). Late records
 from __future__ import annotations
 
 import asyncio
-import random
 import time
 from collections.abc import Iterable, Sequence
 from datetime import UTC, date, datetime, timedelta
@@ -20,7 +19,6 @@ from handlers.policy import Policy
 from messages.codec import encode
 from messages.dispensation import DispensationRecordSubmitted, Dispenser, Patient, Prescriber
 from messages.envelope import ASAP, JSON
-from store.dispensing.drugs import Drug
 from tests.helpers.asap_writer import Dispensing, write_transaction
 from workers.broker.topology import INBOUND
 
@@ -107,7 +105,13 @@ def file_bodies(number: int, records_each: int) -> list[bytes]:
 
 
 async def fill(
-    amqp_url: str, kind: str, bodies: Iterable[bytes], *, asks: bool = False, in_flight: int = _IN_FLIGHT
+    amqp_url: str,
+    kind: str,
+    bodies: Iterable[bytes],
+    *,
+    asks: bool = False,
+    in_flight: int = _IN_FLIGHT,
+    pause_seconds: float = 0,
 ) -> None:
     """Publish the bodies with confirms. With ``asks``, each message asks for an answer, which is one more row."""
     connection = await aio_pika.connect(amqp_url)
@@ -118,6 +122,7 @@ async def fill(
         for no, body in enumerate(bodies):
             message = _message(kind, no, body, user(amqp_url), asks=asks)
             pending.add(asyncio.create_task(exchange.publish(message, kind)))
+            await asyncio.sleep(pause_seconds)
             if len(pending) >= in_flight:
                 _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
         await asyncio.gather(*pending)
@@ -145,62 +150,7 @@ def user(amqp_url: str) -> str:
 
 def _message(kind: str, no: int, body: bytes, sender: str, *, asks: bool) -> aio_pika.Message:
     return aio_pika.Message(
-        body, message_id=f"bench-{kind}-{no}", type=kind, content_type=ASAP if kind == FILE_KIND else JSON,
+        body, message_id=f"bench-{time.time_ns()}-{no}", type=kind, content_type=ASAP if kind == FILE_KIND else JSON,
         timestamp=datetime.now(UTC), app_id="bench", user_id=sender,
         reply_to="bench.answers" if asks else None, delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
     )  # fmt: skip
-
-
-# A state as growth sees it: people who come back, prescribers and pharmacies they go to, drugs they take, day after
-# day.
-
-
-PEOPLE: Final = 700_000
-"""The number of patients with monitored drugs: about a fifth of Connecticut."""
-_PRESCRIBERS: Final = 20_000
-_PHARMACIES: Final = 800
-_BORN_FROM: Final = date(1935, 1, 1).toordinal()
-_BORN_DAYS: Final = 80 * 365
-
-DRUGS: Final = tuple(
-    Drug(f"{no:011d}", f"Example drug {no}", schedule, drug_class, "over_48_hours", for_animals=False)
-    for no, (schedule, drug_class) in enumerate(
-        [("II", "opioid")] * 6 + [("II", "stimulant")] * 4 + [("IV", "benzodiazepine")] * 5 + [("V", ""), ("", "")],
-        start=11_111_000_001,
-    )
-)
-
-
-def state_file(no: int, records: int, now: datetime) -> bytes:
-    """Return a pharmacy's file of yesterday. It is the same for the same ``no`` and moment."""
-    chance = random.Random(no)
-    made = made_at(now)
-    written, filled = (f"{made - timedelta(days=days):%Y%m%d}" for days in (2, 1))
-    pharmacy = {"PHA01": "1234567893", "PHA03": dea_number(no % _PHARMACIES), "PHA04": "EXAMPLE PHARMACY"}
-    fixed = {
-        "PAT08": "Robin", "PAT14": "Hartford", "PAT15": "CT", "PAT20": "01", "DSP01": "00", "DSP03": written, "DSP04": "2",
-        "DSP05": filled, "DSP06": "00", "DSP07": "01", "DSP09": "30", "DSP11": "01", "DSP12": "05", "DSP13": "00",
-        "DSP16": "04", "DSP17": filled, "PRE01": "1234567893", "PRE05": "Birch", "PRE06": "Kim", "AIR06": "01",
-    }  # fmt: skip
-
-    def dispensings() -> Iterable[Dispensing]:
-        for place in range(records):
-            person = chance.randrange(PEOPLE)
-            # A person has one of two prescribers, so the records form courses of treatment.
-            prescriber = (person * 7 + chance.randrange(2)) % _PRESCRIBERS
-            yield Dispensing(
-                fixed
-                | {
-                    "PAT07": f"Alder{person}",
-                    "PAT12": f"{person} Example Street",
-                    "PAT16": f"06{person % 1000:03d}",
-                    "PAT18": f"{date.fromordinal(_BORN_FROM + person % _BORN_DAYS):%Y%m%d}",
-                    "PAT19": "FM"[person % 2],
-                    "DSP02": f"RX{no}-{place}",
-                    "DSP08": DRUGS[person % len(DRUGS)].ndc,
-                    "DSP10": str(chance.choice((7, 15, 30, 30))),
-                    "PRE02": dea_number(prescriber),
-                }
-            )
-
-    return write_transaction("4.2B", f"STATE-{no}", made, [(pharmacy, dispensings())])

@@ -91,18 +91,18 @@ async def sqlite_store(path: Path) -> AsyncIterator[SqliteStore]:
 # Read and change tables directly, without the statements of the product.
 
 
-async def rows(store: Store, query: str) -> list[tuple[Any, ...]]:
+async def rows(store: Store, query: str, *values: object) -> list[tuple[Any, ...]]:
     """Return all rows of a query."""
     if isinstance(store, PostgresStore):
-        return [tuple(row) for row in await store._pool.fetch(query)]
+        return [tuple(row) for row in await store._pool.fetch(query, *values)]
     assert isinstance(store, SqliteStore)
-    return [tuple(row) for row in await store._writer.execute_fetchall(query)]
+    return [tuple(row) for row in await store._writer.execute_fetchall(query, values)]
 
 
 async def change(store: Store, statement: str) -> None:
     """Change tables directly, for cases that no message can cause."""
     if isinstance(store, PostgresStore):
-        await store._pool.execute(statement)
+        await store._pool.execute(statement, timeout=3600)  # benchmarks write millions of rows
     else:
         assert isinstance(store, SqliteStore)
-        await store._writer.execute(statement)
+        await store._writer.execute_fetchall(statement)

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 
-from bench.load import file_body, state_file
+from bench.load import file_body
+from bench.state import add_drugs, add_people, state_file
 from handlers.dispensing.parsing import read_file
 from handlers.policy import Policy
+from tests.conformance.shared_keys import open_both
+from tests.helpers.databases import change, rows, sqlite_store
 
 
 @pytest.mark.parametrize("make", [file_body, state_file])
@@ -19,3 +23,18 @@ def test_f12_a_file_made_now_has_no_fault(make: Callable[[int, int, datetime], b
     now = datetime(2026, 6, 16, hour, tzinfo=UTC)
     report = read_file(make(7, 20, now), now, Policy()).report
     assert (report.faults, report.pharmacies[0].valid) == ((), 20)
+
+
+async def test_the_older_fills_have_the_rows_that_the_projection_computes(tmp_path: Path) -> None:
+    now = datetime(2026, 6, 16, tzinfo=UTC)
+    queries = [f"SELECT * FROM {table}" for table in ("patient_records", "treatments", "missed_reviews")]
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        both = await open_both(store)
+        await add_drugs(store, now)
+        await add_people(store, range(4), now.date())
+        written = [await rows(store, query) for query in queries]
+        await both.review(0, name="ROBIN")
+        await change(store, "UPDATE dispensations SET seq = (SELECT max(seq) FROM inbox)")
+        await both.rebuilt()
+        assert [await rows(store, query) for query in queries] == written
+        assert len(written[0]) == 80
