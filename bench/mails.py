@@ -20,7 +20,6 @@ from workers import factory
 
 _SETTINGS = {"PMP_TRANSPORT": "smtp", "PMP_SMTP_HOST": "127.0.0.1", "PMP_SMTP_TLS": "none"}
 _FACTS = {
-    "number": "T2026-000042",
     "category": "High",
     "opened_at_text": "Friday, January 2, 2026, 6:30 PM EST",
     "respond_by_text": "Monday, January 5, 2026, 10:00 AM EST",
@@ -67,7 +66,13 @@ async def mails(stage: Stage, size: Size) -> list[Row]:
 async def _fill(path: Path, number: int) -> None:
     store = await open_sqlite(path)
     staged: Sequence[OutgoingMessage] = [
-        OutgoingMessage("mail", "ticket.opened", f"person.{no}@example.org", _FACTS, key=f"bench:{no}")
+        OutgoingMessage(
+            "mail",
+            "ticket.opened",
+            f"person.{no}@example.org",
+            _FACTS | {"number": f"T2026-{no:06}"},
+            key=f"bench:{no}",
+        )
         for no in range(number)
     ]
     await store.write(partial(outbox.stage_all, staged=staged, now=factory.now()))

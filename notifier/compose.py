@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import re
 import traceback
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
+from functools import lru_cache
 from pathlib import Path
+from typing import Any
 
 import css_inline
 import jinja2
@@ -23,6 +25,9 @@ from notifier.facts import ROWS_SHOWN, brief, joined, one_line
 _FAILURES = (jinja2.TemplateError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """What a site's own template may raise, because it contains expressions."""
 _MACRO = re.compile(r"\{%-?\s*macro\s+(\w+)")
+_CONTENT = re.compile(r'(<(?i:style)[^<]*|>\s*+(?=[^<])|="(?=http))([^<>"]*)')
+"""The beginning of a text or link, and its content. A style sheet matches without content, so that it stays as it is."""
+_PLACE = "\ue000"  # a character for private use
 _FROM_LAYOUT = {"audience", "disclaimer", "subject", "notice"}
 
 
@@ -44,8 +49,6 @@ class Composer:
         for environment in (self._text, self._html):
             environment.globals.update(programme, page=page, rows_shown=ROWS_SHOWN)
             environment.filters.update(brief=brief, joined=joined)
-        # Mail programs ignore style sheets, so the styles go into the elements.
-        self._inliner = css_inline.CSSInliner(keep_at_rules=True, load_remote_stylesheets=False)
 
     def subject(self, template: Template, facts: Mapping[str, object]) -> str:
         """Return the subject on one line."""
@@ -58,7 +61,7 @@ class Composer:
     def html(self, template: Template, facts: Mapping[str, object], **frame: str) -> str:
         """Return the HTML in its layout."""
         page = self._filled(self._html, "layout.html", {**facts, **frame, "notice": _file(template, "body.html")})
-        return self._inliner.inline(page)
+        return with_inline_styles(page)
 
     def _filled(self, environment: jinja2.Environment, file: str, facts: Mapping[str, object]) -> str:
         try:
@@ -117,12 +120,38 @@ class Composer:
                 yield f"{file}: it replaces nothing, because there is no such template"
 
 
+def with_inline_styles(page: str) -> str:
+    """Return the page with its styles in the elements, because mail programs ignore style sheets.
+
+    This is slow, and most e-mails of a notice differ only in texts and links. So it is done once for each structure.
+    """
+    if _PLACE in page:
+        return _styled.__wrapped__(page)
+    parts = _CONTENT.split(page)
+    contents = parts[2::3]
+    parts[2::3] = [content and f"{_PLACE}{no}{_PLACE}" for no, content in enumerate(contents)]
+    styled = _styled("".join(parts)).split(_PLACE)
+    styled[1::2] = [contents[int(no)] for no in styled[1::2]]
+    return "".join(styled)
+
+
+@lru_cache(maxsize=256)  # each notice has a few structures
+def _styled(page: str) -> str:
+    return css_inline.inline(page, keep_at_rules=True, load_remote_stylesheets=False)
+
+
 def _file(template: Template, name: str) -> str:
     return f"{template.name.replace('.', '/')}/{name}"
 
 
+class _Sandbox(ImmutableSandboxedEnvironment):
+    def make_globals(self, d: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
+        """Return a plain dictionary. Jinja's own chain of dictionaries takes a sixth of the time of an e-mail."""
+        return {**self.globals, **(d or {})}
+
+
 def _environment(loader: jinja2.BaseLoader, *, is_html: bool) -> ImmutableSandboxedEnvironment:
-    return ImmutableSandboxedEnvironment(
+    return _Sandbox(
         loader=loader, autoescape=is_html, undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True,
         auto_reload=False,
     )  # fmt: skip

@@ -13,7 +13,8 @@ import re
 from dataclasses import dataclass
 
 LINE_OCTETS_MAX = 998  # RFC 5322 §2.1.1
-_ENCODED_WORD_OCTETS = 39  # in base64, with "=?utf-8?b?…?=" and "Subject: ", the line stays under 76
+_ENCODED_WORD = re.compile(rb".{1,39}(?![\x80-\xbf])", re.DOTALL)
+"""Whole letters of UTF-8. In base64, with "=?utf-8?b?…?=" and "Subject: ", the line stays under 76."""
 
 _MEDIA_TYPE = re.compile(r"[a-z]+/[a-z0-9.+-]+")
 _FILE_NAME_UNFIT = re.compile(r"[^A-Za-z0-9._-]+")
@@ -40,14 +41,7 @@ def unstructured(text: str) -> str:
     """
     if text.isascii() and text.isprintable() and "=?" not in text:
         return text
-    words, word = [], b""
-    for letter in text:
-        octets = letter.encode()
-        if len(word) + len(octets) > _ENCODED_WORD_OCTETS:
-            words.append(word)
-            word = b""
-        word += octets
-    words.append(word)
+    words = _ENCODED_WORD.findall(text.encode())
     return "\r\n ".join(f"=?utf-8?b?{base64.b64encode(word).decode()}?=" for word in words)
 
 
@@ -112,7 +106,7 @@ SUBJECT_CHARS_MAX = 70
 TEXT_COLUMNS = 76
 _WORD_CHARS_DROPPED_MAX = 20
 
-_BLANK_PARAGRAPHS = re.compile(r"\n{3,}")
+_BLANK_PARAGRAPHS = re.compile(r"\n\n\n+")
 _INDENT = re.compile(r" *(?:[-*•] )?")
 
 

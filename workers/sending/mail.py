@@ -203,7 +203,8 @@ class MailSender:
             batch.note(sent)
 
     async def _mark(self, notices: Sequence[LeasedMessage]) -> None:
-        await asyncio.gather(*(self.handovers.mark(one.no) for one in notices))
+        marks = [self.handovers.mark(one.no) for one in notices]
+        await (marks[0] if len(marks) == 1 else asyncio.gather(*marks))  # most e-mails need no task
 
     def _not_rendered(self, leased: LeasedMessage, error: Exception) -> None:
         """Refuse a notice whose facts do not fit the site's own template. An operator can release it later."""
