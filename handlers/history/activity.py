@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import date, datetime
@@ -9,12 +10,12 @@ from typing import Final
 
 from handlers.context import HandlerContext
 from handlers.history.answers import answer, answer_again, public_key, sealed_answer
-from handlers.history.permission import Asker, check_question, reader_of
+from handlers.history.permission import Asker, are_own, check_question, reader_of
 from handlers.history.release import report_request, send_report
 from handlers.history.report import list_fills
 from handlers.history.requests import find_known, new_request, store
 from handlers.history.search import persons_of
-from handlers.history.supplies import FILLS_MAX, dispensed_by
+from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.reviews.reviews import note_refusal
@@ -39,12 +40,15 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
         subject = f"{'pharmacy' if message.pharmacy else 'prescriber'} {' '.join(sorted(numbers))}"
         new = replace(new_request(context, asker), subject=subject, reason=message.reason or "")
         known = await find_known(context, new)
+        if known is not None:
+            return await answer_again(context, known)
+        rows, first_day, complete_to = await _newest_days(context, numbers, asker.period)
+        found = await dispensed_by(context.tx, rows, context.policy)
+        if asker.sees != "administrator":
+            await _check_own_numbers(context, found)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, None) from None
-    if known is not None:
-        return await answer_again(context, known)
     request = await store(context, new)
-    rows, first_day, complete_to = await _newest_days(context, numbers, asker.period)
     if first_day is None:
         too_many = f"There are more than {FILLS_MAX:,} fills on one day. A report cannot show them."
         await requests.settle(context.tx, request.request_id, "error", now=context.now)
@@ -53,7 +57,6 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
     if first_day > asker.period.from_on:
         text = f"These are the newest fills. For the others, ask for the days until {first_day - DAY:%B %-d, %Y}."
         asker = replace(asker, period=Period(from_on=first_day, to_on=asker.period.to_on))
-    found = await dispensed_by(context.tx, rows, context.policy)
     report = await list_fills(
         context.tx, await report_request(context, asker, request), found, context.policy, now=context.now
     )
@@ -84,6 +87,19 @@ async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> 
         if not numbers:
             raise Refuse("no_numbers", "This user has no number as a prescriber (rule 102).", field="requester")
     return Asker(actor, sees, await check_question(context, days=_DAYS)), numbers
+
+
+async def _check_own_numbers(context: HandlerContext[HistoryActivityRequested], found: Sequence[Dispensed]) -> None:
+    """Refuse if pharmacies mostly name another prescriber under one of the user's numbers (rule 102)."""
+    own = await are_own(context.tx, context.message.requester, [one.row for one in found])
+    votes: Counter[str] = Counter()
+    for one, is_own in zip(found, own, strict=True):
+        votes[one.record.prescriber] += 1 if is_own else -1
+    if min(votes.values(), default=0) < 0:
+        text = (
+            "Pharmacies report another prescriber's name under your DEA number or NPI. Contact the program (rule 102)."
+        )
+        raise Refuse("number_of_another", text, field="requester")
 
 
 async def _numbers_asked_for(context: HandlerContext[HistoryActivityRequested]) -> Collection[str]:

@@ -111,6 +111,11 @@ def evidence(one: Identity, other: Identity, *, is_same_street: bool) -> frozens
     return frozenset(facts | ({"same street"} if is_same_street else set()))
 
 
+def is_similar_name(one: str, other: str) -> bool:
+    """Tell whether two last names are equal, except for a typing error or half of a double name."""
+    return _name_points(name_words(one), name_words(other), LAST_NAME) > LAST_NAME / 2
+
+
 def birth_date_points(one: str, other: str) -> int:
     """Return the points for two birth dates: equal, swapped, with a wrong digit, or with one wrong part."""
     if one == other:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import date, timedelta
 from types import MappingProxyType
@@ -10,6 +10,8 @@ from typing import Any, Final, Literal, get_args
 
 from handlers.accounts.access import has_full_access
 from handlers.context import HandlerContext
+from handlers.history.matching import is_similar_name
+from handlers.history.originals import read_original
 from handlers.outcomes import Refuse
 from handlers.reviews.reviews import Actor, actor_of
 from handlers.roles import History
@@ -17,7 +19,9 @@ from messages.asap.fields import PLACEHOLDERS
 from messages.history import HistoryCopyRequested, HistoryRequested, Period
 from messages.history_report import Audience
 from store.accounts import accounts
+from store.contract import Row, Transaction
 from store.history import requests
+from store.registration import registrations
 from store.reviews import reviews
 
 _NEEDED: Final[Mapping[History, tuple[str, ...]]] = MappingProxyType(
@@ -106,6 +110,16 @@ async def reader_of(context: HandlerContext[Any], account_id: str, on_behalf_of:
     if role.history not in _NEEDED:
         raise Refuse("no_queries", "This role may not ask for a patient's history (rule 101).", field="requester")
     return actor, role.history
+
+
+async def are_own(tx: Transaction, account_id: str, records: Iterable[Row]) -> Iterator[bool]:
+    """Return for each record whether its prescriber has the last name of this user.
+
+    The name on the approved form counts, because users can change their profile.
+    """
+    form = await registrations.get(tx, account_id)
+    assert form is not None, "each account has one"
+    return (is_similar_name(form.applicant.last_name, read_original(row["original"])("PRE05")) for row in records)
 
 
 async def check_case(context: HandlerContext[Any], actor: Actor, sees: History, number: str) -> None:

@@ -21,7 +21,7 @@ from store.history import fills, identities
 from store.reviews import reviews
 
 CASE = "with_case"
-_SUSPICIOUS = frozenset({"no_active_case", "no_queries"})
+_SUSPICIOUS = frozenset({"no_active_case", "no_queries", "number_of_another"})
 """Refusals that may be more than a slip. If they are repeated, administrators look into them (rules 24, 25, 116)."""
 _CASE_REFUSALS, _CASE_DAYS = 3, 7
 _NO_FILLS = (

@@ -42,6 +42,7 @@ async def open_account(
     name: str,
     role: str = PRESCRIBER,
     *,
+    last_name: str = "",
     dea: str = "",
     npi: str = "",
     ncpdp: str = "",
@@ -49,14 +50,15 @@ async def open_account(
     suffix: str = "",
 ) -> None:
     """Open an active account for ``name@example.org`` with this role and these numbers."""
-    numbers = {
+    form = {
+        "last_name": last_name,
         "dea_number": dea,
         "npi": npi,
         "ncpdp": ncpdp,
         "institution_dea_number": institution,
         "institution_dea_suffix": suffix,
     }
-    await apply(store, name, role, **{field: number for field, number in numbers.items() if number})
+    await apply(store, name, role, **{field: value for field, value in form.items() if value})
 
     async def unit(tx: Transaction) -> None:
         known = await registrations.get(tx, name)

@@ -32,7 +32,7 @@ async def site(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> AsyncIterator
     try:
         async with factory.open_store(site.settings()) as store:
             await store.migrate()
-            await open_account(store, "ADA", dea="AS1234563")
+            await open_account(store, "ADA", last_name="Prescriber", dea="AS1234563")
             await open_account(store, "JO", "Admin")
             await know_drugs(store)
         await site.start()
@@ -83,7 +83,7 @@ async def test_a_doctor_lists_own_fills_and_a_patient_gets_a_copy(site: Site, tm
     passport.write_bytes(b"scan")
     proof = ("--document", str(passport), "--document-kind", "passport", "--html", str(page))
     code, shown = await run(site, *PMP, "history", "copy", *ROBIN[:-1], "JO", *proof)
-    assert (code, "Who looked" in shown, "Sam Sample ADA" in shown) == (0, True, True), shown
+    assert (code, "Who looked" in shown, "Sam Prescriber  Physician" in shown) == (0, True, True), shown
     assert "<h2>Who looked</h2>" in page.read_text()
     code, shown = await run(site, *PMP, "lists", "tickets", "--as", "ADA")
     assert (code, shown.splitlines()[-1]) == (0, "Tickets: none")

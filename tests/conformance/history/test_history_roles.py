@@ -34,7 +34,7 @@ PASSPORT = IdentityDocument(kind="passport", sha256="0" * 64)
 async def office(store: Store) -> Office:
     """Dr. Ada Sample, the trooper Kim Case with an open case, and the administrator Jo Office have accounts."""
     await know_drugs(store)
-    await open_account(store, "ADA", PRESCRIBER, dea="AS1234563", npi="1234567893")
+    await open_account(store, "ADA", PRESCRIBER, last_name="Sample-Prescriber", dea="AS1234563", npi="1234567893")
     await open_account(store, "JO", "Admin")
     office = Office(store)
     for name, role in (("KIM", OFFICER), ("EXAMINER", "Medical Examiner")):
@@ -68,6 +68,23 @@ async def test_rule_102_a_prescriber_lists_the_fills_under_their_own_numbers(off
     assert answer.report is not None
     assert (len(answer.report.fills), answer.report.patient) == (3, None)
     assert {one.last_name for one in answer.report.patients or ()} == {"EXAMPLE", "OTHER"}
+
+
+async def test_rule_102_the_number_of_another_prescriber_opens_nothing(office: Office) -> None:
+    """Own fills under a second number do not help. The real prescriber still sees a fill under a false name."""
+    await open_account(office.store, "EVE", PRESCRIBER, last_name="Stranger", dea="BT1234563", npi="1234567893")
+    stranger = {"last_name": "STRANGER", "first_name": "EVE"}
+    await office.fills(*ROBIN, 2, prescriber=SAM | {"npi": "1234567893"})
+    await office.fills(*ROBIN, prescriber=stranger | {"npi": "1234567893"})
+    await office.fills(*ROBIN, 3, prescriber=stranger | {"dea": "BT1234563"})
+    outcome = await office.send(HistoryActivityRequested(requester="EVE", request_id="P-2", answer_key=a_key()))
+    assert isinstance(outcome, Refuse)
+    assert (outcome.code, await office.count("history_releases"), await office.count("refused_queries")) == (
+        "number_of_another",
+        0,
+        1,
+    )
+    assert len(prescriptions(await listed(office, "ADA"))) == 3
 
 
 async def test_rule_102_a_long_list_ends_with_a_whole_day(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -140,8 +157,10 @@ async def test_rule_28_r100_administrators_see_who_looked_and_alerts_of_users(of
     await office.open(HistoryReportReopened, requester="JO", request_id="P-1", reason="A complaint.")
     seen = (await office.ask("JO", *ROBIN, reason="A complaint.")).report
     assert seen is not None
-    assert [(one.author, one.text) for one in seen.alerts or ()] == [("Sam Sample ADA", "Sold at school.")]
-    assert [one.name for one in seen.access or ()] == ["Sam Sample JO", "Sam Sample ADA"], "also who opened it again"
+    assert [(one.author, one.text) for one in seen.alerts or ()] == [("Sam Sample-Prescriber", "Sold at school.")]
+    assert [one.name for one in seen.access or ()] == ["Sam Sample JO", "Sam Sample-Prescriber"], (
+        "also who opened it again"
+    )
 
 
 async def test_rule_112_the_reason_for_opening_an_old_report_is_stored(office: Office) -> None:
@@ -168,13 +187,17 @@ async def test_rule_104_the_patients_copy_lists_who_looked_without_open_investig
 
     first = (await copy(1)).report
     assert first is not None
-    assert [one.name for one in first.access or ()] == ["Sam Sample ADA"]
+    assert [one.name for one in first.access or ()] == ["Sam Sample-Prescriber"]
     assert (first.indicators, first.alerts, first.prescribers[0].dea, first.pharmacies[0].dea) == (None,) * 4
     assert "own copy" in first.notices[1]
     await office.send(ReviewCaseClosed(account_id="EXAMINER", case_number="C-1"))
     second = (await copy(2)).report
     assert second is not None
-    assert [one.name for one in second.access or ()] == ["Sam Sample JO", "Sam Sample EXAMINER", "Sam Sample ADA"]
+    assert [one.name for one in second.access or ()] == [
+        "Sam Sample JO",
+        "Sam Sample EXAMINER",
+        "Sam Sample-Prescriber",
+    ]
     request = await office.store.write(lambda tx: tx.row("history.one", request_id="P-COPY-1"))
     assert request is not None
     assert request["identity_document"] == f"passport {'0' * 64}"

@@ -42,7 +42,7 @@ ROBIN = NamedPatient(
 async def office(store: Store) -> Office:
     """Dr. Ada has an account and a delegate. Dr. Bo has another account."""
     await know_drugs(store)
-    await open_account(store, "ADA", PRESCRIBER, dea="AS1234563")
+    await open_account(store, "ADA", PRESCRIBER, last_name="Prescriber", dea="AS1234563")
     await open_account(store, "BO", PRESCRIBER, dea="AB1234563")
     await open_account(store, "LEE", DELEGATE)
     await link(store, "LEE", "ADA")
@@ -92,6 +92,9 @@ async def test_a_prescriber_reads_due_reviews_and_a_delegate_does_too(office: Of
     first = page.items[0].patient.patient_id
     assert len((await read(office, "reviews_due", reader="ADA", only=first)).items) == 1
     assert (await read(office, "reviews_due", reader="BO")).items == ()
+    await open_account(office.store, "EVE", last_name="Stranger", dea="AS1234563")
+    with_false_number = (await read(office, "reviews_due", reader="EVE")).items
+    assert [one.patient.date_of_birth for one in with_false_number] == [None, None]
     await office.send(ReviewRecorded(reviewer="ADA", patient=NamedPatient(patient_id=first), reviewed_at=office.now))
     await office.read_all()
     assert len((await read(office, "reviews_due", reader="ADA")).items) == 1
