@@ -9,12 +9,16 @@ from messages.registration import Applicant, Consent, RegistrationSubmitted
 from store.accounts import accounts
 from store.contract import Store, Transaction
 from store.registration import registrations
+from store.reviews import projection_progress
 
 TEST_ACCOUNT: Final = "TEST-PRESCRIBER"
 
 
 async def add_test_account(store: Store, now: datetime) -> None:
-    """Open the account, if it does not exist. It has the numbers of the prescriber in the sample file, and no password."""
+    """Open the account in a new store. It has the numbers of the prescriber in the sample file, and no password.
+
+    A store that has received messages may have real patients, so it gets no such account.
+    """
     message = RegistrationSubmitted(
         registration_id=TEST_ACCOUNT, email="kim.birch@example.org", password=f"none.{'A' * 64}", role="Physician (MD/DO)",
         applicant=Applicant(first_name="Kim", last_name="Birch", dea_number="AS1234563", npi="1234567893"),
@@ -22,7 +26,7 @@ async def add_test_account(store: Store, now: datetime) -> None:
     )  # fmt: skip
 
     async def unit(tx: Transaction) -> None:
-        if await accounts.get(tx, TEST_ACCOUNT) is not None:
+        if await accounts.get(tx, TEST_ACCOUNT) is not None or (await projection_progress.horizon(tx)).seq:
             return
         await registrations.insert(
             tx, message, role=message.role, state="administrator", password_hash="", verification_hash="",
