@@ -128,6 +128,7 @@ def sounds_of(last_name: str, first_name: str) -> str:
     return " ".join(sorted((sound_of(last_name), sound_of(first_name))))
 
 
+@lru_cache(maxsize=16_384)
 def sound_of(name: str) -> str:
     """Return how the first word of a name sounds. It may be empty, for example for Chinese characters."""
     return nysiis(name_words(name)[0])[:_SOUND_LETTERS]

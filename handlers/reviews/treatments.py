@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from datetime import date, timedelta
 from functools import lru_cache
+from itertools import filterfalse
 from typing import Final
 
 from handlers.policy import Policy
@@ -18,6 +19,7 @@ SCHEDULES: Final = frozenset({"II", "III", "IV", "V"})
 """The schedules that raise duties."""
 
 DAY: Final = timedelta(days=1)
+_DAY_CHARS = len("YYYY-MM-DD")
 _OVERDUE_DAYS_MAX = 3660
 
 
@@ -74,9 +76,16 @@ def join(courses: Iterable[Treatment]) -> list[Treatment]:
                 last.is_schedule_v_only & course.is_schedule_v_only,
                 max(last.reviewed_on or "", course.reviewed_on or "") or None,
                 None,
-                " ".join(sorted({*last.missed.split(), *course.missed.split()})),
+                _union(last.missed, course.missed),
             )
     return joined
+
+
+def _union(days: str, more: str) -> str:
+    """Return two sorted lists of days as one. Mostly all new days come last."""
+    if not more or days[-_DAY_CHARS:] < more[:_DAY_CHARS]:
+        return f"{days} {more}".strip()
+    return " ".join(sorted({*days.split(), *more.split()}))
 
 
 def _beginning(course: Treatment) -> tuple[str, str]:
@@ -92,7 +101,9 @@ def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy
     last, missed = course.reviewed_on, course.missed
     if reviewed_on:
         last = max([last or "", *(day for day in reviewed_on if day <= course.ends_on)])
-        missed = " ".join(day for day in missed.split() if not _is_reviewed(day, reviewed_on, policy))
+        # A review is in time on the date written and in the days before it, one by default (rule 51).
+        in_time = {plus(day, later) for day in reviewed_on for later in range(policy.review_window_days + 1)}
+        missed = " ".join(filterfalse(in_time.__contains__, missed.split()))
     if last and last < min(plus(course.prescribed_on, -policy.review_window_days), course.began_on):
         last = None
     due: str | None = None
@@ -102,12 +113,6 @@ def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy
         if plus(due, -max(policy.review_reminder_days, default=0)) > course.ends_on:
             due = None
     return Treatment(*course[:-3], last or None, due, missed)
-
-
-def _is_reviewed(written_on: str, reviewed_on: Iterable[str], policy: Policy) -> bool:
-    """Tell whether a review was made on the date written or in the days before it, one by default (rule 51)."""
-    opens_on = plus(written_on, -policy.review_window_days)
-    return any(opens_on <= day <= written_on for day in reviewed_on)
 
 
 def is_continuous(course: Treatment) -> bool:

@@ -176,18 +176,31 @@ async def of_pairs(tx: Transaction, since: Mapping[tuple[str, str], str]) -> lis
 async def replace(tx: Transaction, before: Iterable[Treatment], after: Iterable[Treatment]) -> None:
     """Replace treatments and their missed reviews by others. Write only the differences."""
     old, new = set(before), set(after)
-    gone = {one[:3] for one in old - new} - {one[:3] for one in new}
+    gone = {one[:3] for one in old} - {one[:3] for one in new}
     await tx.insert_all("treatments.drop_treatment", sorted(gone))
     await tx.insert_all("treatments.put_treatment", sorted(new - old))
     was_missed, is_missed = _missed(old), _missed(new)
-    if not_missed := sorted(was_missed - is_missed):
-        await tx.run("treatments.drop_missed", missed=json.dumps(not_missed))
-    await tx.insert_all("treatments.add_missed", sorted(is_missed - was_missed))
+    dropped: list[tuple[str, str, str]] = []
+    added: list[tuple[str, str, str]] = []
+    for pair in was_missed.keys() | is_missed.keys():
+        was, now = was_missed.get(pair, ""), is_missed.get(pair, "")
+        if now.startswith(was):  # Mostly a day is appended. Then the length of the course does not matter.
+            added += [(day, *pair) for day in now[len(was) :].split()]
+        else:
+            for day in set(was.split()).symmetric_difference(now.split()):
+                (dropped if day in was else added).append((day, *pair))
+    if dropped:
+        await tx.run("treatments.drop_missed", missed=json.dumps(sorted(dropped)))
+    await tx.insert_all("treatments.add_missed", sorted(added))
 
 
-def _missed(courses: Iterable[Treatment]) -> set[tuple[str, str, str]]:
-    """Return date written, prescriber and patient. All fills of one prescription count once."""
-    return {(day, one.prescriber, one.patient_id) for one in courses if one.missed for day in one.missed.split()}
+def _missed(courses: Iterable[Treatment]) -> dict[tuple[str, str], str]:
+    """Return the missed dates of each prescriber and patient. All fills of one prescription count once."""
+    days: dict[tuple[str, str], str] = {}
+    for one in courses:
+        pair = one.prescriber, one.patient_id
+        days[pair] = f"{days.get(pair, '')} {one.missed}"
+    return days
 
 
 async def next_missed_day(tx: Transaction, after: str) -> str | None:

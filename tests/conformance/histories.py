@@ -62,7 +62,11 @@ async def compare(store: Store, seed: int) -> int:
             compared += 1
             for table in _TABLES:
                 assert before[table] == after[table], (seed, table, before[table] ^ after[table])
-    return compared
+    await both.project()
+    before = await _tables(store)
+    await both.rebuilt()  # A recount keeps the records of each patient. This begins with empty tables.
+    assert before == await _tables(store), (seed, "rebuilt")
+    return compared + 1
 
 
 async def _act(both: StoreAndModel, chance: Random) -> None:
