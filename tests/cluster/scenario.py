@@ -140,7 +140,7 @@ class Scenario:
     databases: list[PostgreSQL]
     """The primary, then the standby."""
     latest: float = 0.0
-    """The longest pause after the end of a fault."""
+    """The longest time from the end of a fault until every message had all its effects."""
 
     async def play(self, words: Sequence[str]) -> None:
         """Strike and measure. With words, leave out the faults that contain none of them."""
@@ -178,7 +178,7 @@ class Scenario:
             raise SystemExit(f"{name}: {len(missing)} tickets differ: {missing[:5]}") from None
         end = time.time()
         effects = await self.load.effects()
-        self.latest = max(self.latest, self.load.pause(healed, end, effects)[0])
+        self.latest = max(self.latest, end - healed)
         pause, message, mail = self.load.pause(begin, end, effects)
         say(f"{pause:3.0f} s {message:14.0f} s {mail:13.0f} s {end - healed:4.0f} s  {name}")
 
@@ -259,6 +259,7 @@ async def main(root: Path, words: Sequence[str]) -> None:
         mailbox.arrived = {}
         more = {
             "PMP_MANAGEMENT_URL": _MANAGEMENT_URL,
+            "PMP_LEASE_SECONDS": "30",
             "PMP_UNVERIFIED_HOSTS": '["mq", "db1", "db2", "portal"]',
             "PMP_TRANSPORT": "smtp", "PMP_SMTP_HOST": "portal", "PMP_SMTP_PORT": str(mailbox.port),
         }  # fmt: skip
@@ -281,7 +282,7 @@ async def main(root: Path, words: Sequence[str]) -> None:
     say(f"{len(load.confirmed):,} messages, {load.repeated_mails()} e-mails came again under their Message-ID")
     say(f"pmp reconcile: clean: {found['clean']}, {found['taken']:,} messages")
     if not found["clean"] or twice or scenario.latest > 60:
-        raise SystemExit(f"Wrong: {found['offences']} {twice}")
+        raise SystemExit(f"Wrong: {found['offences']} {twice}, done {scenario.latest:.0f} s after a fault")
     say("Nothing was lost, and nothing happened twice.")
 
 
