@@ -1,4 +1,5 @@
-"""Build each part from the settings."""
+"""Build each part from the settings. Large libraries are imported when they are needed, so that commands start sooner."""
+# ruff: noqa: PLC0415
 
 from __future__ import annotations
 
@@ -7,6 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from handlers.context import Programme
 from handlers.publishers import Publishers
@@ -14,13 +16,8 @@ from handlers.reviews.patient_identity import use_secret
 from handlers.roles import load_roles
 from handlers.secrets import Vault
 from notifier.address import WARRANTY, Sender
-from notifier.folder import FolderTransport
-from notifier.render import Renderer
-from notifier.smtp import SmtpSettings, SmtpTransport
-from notifier.transport import Transport
 from store.contract import Store, is_postgres
 from store.operations.audit import Operator
-from store.postgres import open_postgres
 from store.reviews import patients
 from store.sqlite import open_sqlite
 from workers.broker.findings import Finding
@@ -28,6 +25,10 @@ from workers.broker.management import Management, vhost_of
 from workers.broker.topology import plan
 from workers.settings import Settings
 from workers.verified_tls import postgres_tls
+
+if TYPE_CHECKING:
+    from notifier.render import Renderer
+    from notifier.transport import Transport
 
 
 def now() -> datetime:
@@ -41,6 +42,8 @@ async def open_store(settings: Settings) -> AsyncIterator[Store]:
     where = settings.store.get_secret_value()
     store: Store
     if is_postgres(where):
+        from store.postgres import open_postgres
+
         store = await open_postgres(where, tls=postgres_tls(where, settings.unverified_hosts))
     else:
         store = await open_sqlite(Path(where))
@@ -58,7 +61,7 @@ async def use_patient_secret(store: Store) -> None:
 
 async def examine_broker(settings: Settings) -> list[Finding]:
     """Return what `pmp doctor` finds about RabbitMQ, the worst first. Without management API it is less."""
-    from workers.broker.doctor import Examination, examine  # noqa: PLC0415 - most commands need no AMQP library
+    from workers.broker.doctor import Examination, examine
 
     needs = Examination(handler_budget_seconds=settings.handler_seconds, body_bytes_max=settings.file_bytes_max)
     return await examine(plan(), settings.amqp_url.get_secret_value(), management_of(settings), needs)
@@ -89,6 +92,8 @@ def operator_of(settings: Settings) -> Operator:
 
 def renderer_of(settings: Settings) -> Renderer:
     """Return the renderer with the programme's sender and the site's own templates."""
+    from notifier.render import Renderer
+
     sender = Sender(
         from_address=settings.mail_from,
         from_name=settings.mail_from_name,
@@ -110,6 +115,9 @@ def renderer_of(settings: Settings) -> Renderer:
 
 def transport_of(settings: Settings) -> Transport:
     """Return the transport for e-mails: a folder or a mail server."""
+    from notifier.folder import FolderTransport
+    from notifier.smtp import SmtpSettings, SmtpTransport
+
     if settings.transport == "folder":
         return FolderTransport(settings.mail_folder)
     return SmtpTransport(
