@@ -26,7 +26,7 @@ from tests.helpers.postgres import own_database, postgres_server
 from workers.bootstrap import processor_of
 from workers.consuming.attempt import Attempt
 from workers.factory import now, open_store
-from workers.runtime.process import spare_collector
+from workers.runtime.process import tune_interpreter
 from workers.settings import load_settings
 
 _SIZES = (200_000, 1_000_000, 10_000_000, 20_000_000, 30_000_000)
@@ -45,7 +45,7 @@ _PICTURE = Path(".local/growth.svg")
 
 async def growth(stage: Stage, size: Size) -> list[Row]:
     """Print all figures for each size of both stores, and draw them."""
-    spare_collector()  # as each process of the product does
+    tune_interpreter()  # as each process of the product does
     sizes = [fills for fills in _SIZES if fills <= size.growth_rows]
     file = await stage.fresh_store()
     results = {"SQLite": await _grow(stage, str(file), [one for one in sizes if one <= _SQLITE_FILLS_MAX], size)}

@@ -12,7 +12,7 @@ import sys
 from bench.clock import Latencies
 from workers import bootstrap
 from workers.runtime import logs
-from workers.runtime.process import run, spare_collector
+from workers.runtime.process import run, tune_interpreter
 from workers.settings import load_settings
 
 
@@ -22,7 +22,7 @@ def main() -> None:
     work = bootstrap.run(
         load_settings(),
         [role for role in bootstrap.ROLES if role in (sys.argv[1:] or ["worker"])],
-        on_ready=spare_collector,
+        on_ready=tune_interpreter,
     )
     if path := os.environ.get("BENCH_PROFILE"):
         profile = cProfile.Profile()

@@ -218,6 +218,7 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
         pool = await asyncpg.create_pool(
             url,
             connect=_connect,
+            reset=_keep_session,
             min_size=1,
             max_size=connections,
             ssl=tls,
@@ -237,6 +238,10 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
     except _AWAY as error:
         raise _store_away(error, server) from error
     return PostgresStore(pool, server)
+
+
+async def _keep_session(_: asyncpg.Connection[Any]) -> None:
+    """Do nothing. Our transactions leave no state in the session, so asyncpg's reset would only cost a round trip."""
 
 
 async def _connect(url: str, **options: Any) -> asyncpg.Connection[Any]:

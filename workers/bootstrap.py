@@ -52,10 +52,10 @@ log = structlog.get_logger("pmp")
 
 Role = Literal["worker", "relay", "scheduler", "web"]
 ROLES: tuple[Role, ...] = ("worker", "relay", "scheduler", "web")
-_SLOW = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration"})
+_SLOW = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
 _SLOW_PREFETCH = 16
-"""For files and passwords: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s. So answers come soon,
-and no batch reaches the time limit."""
+"""For files, passwords and histories: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s. So answers
+come soon, and no batch reaches the time limit."""
 _SLOW_BYTES = 8 * 1024 * 1024
 """A file may have 15 MiB. Above this limit further bodies wait on the disk."""
 

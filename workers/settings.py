@@ -166,7 +166,7 @@ class Settings(WebSettings):
         500,
         ge=1,
         le=2000,
-        description="The number of unacknowledged messages for each queue. For files and passwords it is 16.",
+        description="The number of unacknowledged messages for each queue. For files, passwords and histories it is 16.",
     )
     handler_seconds: float = Field(
         300.0,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from joserfc.jwk import ECKey
@@ -20,6 +21,7 @@ from store.history import requests
 from store.history.requests import Request
 
 
+@lru_cache(maxsize=256)  # a key is read when it is checked, and again for the answer
 def public_key(answer_key: AnswerKey) -> ECKey:
     """Return the key to which the answer is encrypted.
 

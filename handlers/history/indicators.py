@@ -65,8 +65,9 @@ def indicators_of(
     supplies: Sequence[Supply], numbers: Mapping[RecordKey, int], policy: Policy, today: date
 ) -> Iterator[Indicator]:
     """Yield each time in which a threshold was reached until today: the latest first."""
-    amounts = daily_amounts(supplies)
-    for alert in reversed(alerts_of(supplies, policy)):
+    alerts = alerts_of(supplies, policy)
+    amounts = daily_amounts(supplies) if alerts else {}
+    for alert in reversed(alerts):
         if alert.raised_on > today:
             continue  # an early refill that the patient does not use yet
         last_day = min(alert.last_on, today)

@@ -77,12 +77,13 @@ def prescribers_of(found: Sequence[Dispensed]) -> dict[str, Prescriber]:
 
 def _prescriber(no: int, found: Sequence[Dispensed]) -> Prescriber:
     originals = [one.original for one in found]
+    with_address = (one for one in originals if one("PRE11") or one("PRE13"))  # only ASAP 5.0 has it
     return Prescriber(
         no=no,
         name=_first(_name(one) for one in originals),
         phone=_first(one("PRE08") for one in originals),
         address=_first(
-            written_address(*(one(f"PRE{number}") for number in (11, 12, 13)), _region(one)) for one in originals
+            written_address(*(one(f"PRE{number}") for number in (11, 12, 13)), _region(one)) for one in with_address
         ),
         dea=_first(one.row["prescriber_dea"] for one in found) or None,
         npi=_first(one.row["prescriber_npi"] for one in found) or None,

@@ -63,6 +63,7 @@ PAYMENTS: Final = MappingProxyType(
         "06": "Workers' compensation", "07": "Indian nations",
     }
 )  # fmt: skip
+_CLASSES: Final[tuple[Class, ...]] = get_args(Class)
 _UNITS: Final = MappingProxyType({"01": "each", "02": "mL", "03": "g"})
 
 
@@ -213,7 +214,7 @@ def _names(one: Dispensed) -> tuple[str, str, str]:
 
 
 def _class(one: Dispensed) -> Class:
-    return next((name for name in get_args(Class) if one.supply.holds(name)), "other")
+    return next((name for name in _CLASSES if one.supply.holds(name)), "other")
 
 
 def _day(text: str) -> date | None:

@@ -20,7 +20,6 @@ from store.reviews import patients
 
 LISTED_MAX: Final = 10
 _FIRST_DAY, _LAST_DAY = date(1, 1, 1), date(9999, 12, 31)
-_ROWS_MAX: Final = 5000
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +102,7 @@ async def _newest_rows(tx: Transaction, found: Sequence[Match], unread: Sequence
     if not found:
         return {}
     keys = {one.identity.patient_key for one in found}
-    known = await fills.of_keys(tx, keys, from_on=_FIRST_DAY, to_on=_LAST_DAY, most=_ROWS_MAX)
+    known = await fills.newest(tx, keys)
     oldest_first = sorted((*known, *unread), key=lambda row: str(row["filled_on"]))
     forms = [(one.patient_key, one.zip) for one in map(identity_in, oldest_first)]
     person_of = await persons_of(tx, forms)

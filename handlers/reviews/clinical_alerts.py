@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 from decimal import Context, Decimal, InvalidOperation
 from itertools import groupby
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Literal
 
 from handlers.dispensing.ingredients import mme_of_unit
@@ -19,6 +19,7 @@ from store.reviews.treatments import RecordKey
 
 _EXACT = Context(prec=100)
 """Adds daily amounts without rounding, so that taking one away leaves the others as they were."""
+_CLASS = attrgetter("drug_class")
 
 Rule = Literal["prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme"]
 
@@ -46,7 +47,7 @@ class Supply:
 
     def holds(self, drug_class: str) -> bool:
         """Tell whether anything in it is of this class."""
-        return any(drug.drug_class == drug_class for drug in self.drugs)
+        return drug_class in map(_CLASS, self.drugs)
 
     @property
     def ends_on(self) -> date:
@@ -81,10 +82,8 @@ def in_sequence(supplies: Sequence[Supply], policy: Policy) -> list[Supply]:
     in_order = sorted(supplies, key=lambda one: (one.filled_on, one.key))
     for filled_on, group in groupby(in_order, key=lambda one: one.filled_on):
         latest = filled_on + DAY * policy.treatment_gap_days
-        of_day = [
-            replace(one, starts_on=min(max(filled_on, ends.get(one.same_drug, date.min) + DAY), latest))
-            for one in group
-        ]
+        starts = [(one, min(max(filled_on, ends.get(one.same_drug, date.min) + DAY), latest)) for one in group]
+        of_day = [one if one.starts_on == day else replace(one, starts_on=day) for one, day in starts]
         for one in of_day:
             ends[one.same_drug] = max(ends.get(one.same_drug, date.min), one.ends_on)
         found += of_day
@@ -96,8 +95,12 @@ def alerts_of(supplies: Sequence[Supply], policy: Policy, since: date = date.min
 
     Only the beginning of a supply can cross a threshold. What was crossed the day before is not crossed again.
     """
-    supplies = in_sequence(supplies, policy)
-    found = [alert for rule in switched_on(policy) for alert in _crossings(rule, supplies, policy, since)]
+    together = _Current()
+    for supply in supplies:
+        together.change(supply, 1)
+    possible = [rule for rule in switched_on(policy) if together.reaches(rule, policy)]  # for most patients none
+    supplies = in_sequence(supplies, policy) if possible else ()
+    found = [alert for rule in possible for alert in _crossings(rule, supplies, policy, since)]
     return sorted(found, key=lambda alert: alert.raised_on)
 
 

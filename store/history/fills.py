@@ -36,6 +36,11 @@ async def of_keys(tx: Transaction, keys: Collection[str], *, from_on: date, to_o
     )
 
 
+async def newest(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
+    """Return the newest active record of each written form under these patient keys."""
+    return await tx.rows("fills.newest", keys=json.dumps(sorted(keys)))
+
+
 async def of_prescriber(tx: Transaction, numbers: Collection[str], *, from_on: date, to_on: date, most: int) -> Found:
     """Return the active records under these numbers of a prescriber, the newest months first, until there are ``most``.
 
@@ -72,8 +77,8 @@ async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to
     Without a day, it returns the records of all.
     """
     passed = (await projection_progress.progress(tx)).passed_seq
-    newest = await tx.row("stream.newest")
-    upto = newest["seq"] if newest else 0
+    last = await tx.row("stream.newest")
+    upto = last["seq"] if last else 0
     if upto <= passed:
         return Found((), None)
     beyond = await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX)

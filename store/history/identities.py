@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import date
 from typing import NamedTuple
 
 from store.contract import Transaction
@@ -24,7 +23,7 @@ class Identity(NamedTuple):
 
 async def add(tx: Transaction, found: Iterable[tuple[Identity, str]]) -> None:
     """Store written forms with the sound of their names. Those that exist stay as they are."""
-    await tx.insert_all("identities.add", sorted((*identity, sounds) for identity, sounds in set(found)))
+    await tx.insert_all("identities.add", [(*identity, sounds) for identity, sounds in found])
 
 
 async def candidates(
@@ -56,7 +55,7 @@ async def note_compared(tx: Transaction, sounds: Mapping[Identity, str]) -> None
 
 async def compare_again(tx: Transaction, key: str) -> None:
     """Let all written forms under a patient key be compared again. They all have the same birth date."""
-    for row in await fills.of_keys(tx, [key], from_on=date.min, to_on=date.max, most=1):
+    for row in await fills.newest(tx, [key]):
         await tx.run("identities.compare_again", patient_key=key, born_on=row["patient_born_on"])
 
 

@@ -25,6 +25,27 @@ CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispe
 WHERE d.state = 'active'
 LIMIT :most
 
+-- name: newest sqlite
+-- The newest active record of each written form under some patient keys. SQLite takes all columns from the row with the maximum.
+SELECT d.dispenser, d.prescription_number, max(d.filled_on) AS filled_on, d.fill_number, d.quantity, d.partial_fill,
+    d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.original
+FROM json_each(:keys) AS k CROSS JOIN record_months AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
+WHERE r.month = m.month AND r.patient_key = k.value AND d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number
+    AND d.filled_on = r.filled_on AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill
+    AND d.state = 'active'
+GROUP BY 7, 8, 9, 10, 11, 12
+
+-- name: newest postgres
+SELECT DISTINCT ON (7, 8, 9, 10, 11, 12) d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
+    d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.original
+FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value) CROSS JOIN record_months AS m
+CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND patient_key = k.value OFFSET 0) AS r
+CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number
+    AND d.filled_on = r.filled_on AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill
+    OFFSET 0) AS d
+WHERE d.state = 'active'
+ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
+
 -- name: unread sqlite
 -- Rule 90: The newest records of people with some birth dates, or of all. The projection has not read these records yet.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,

@@ -32,7 +32,7 @@ from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say
 from workers.factory import now, open_store, programme_of
 from workers.operator_actions import run_sweep
 from workers.runtime.process import run as run_to_end
-from workers.runtime.process import spare_collector
+from workers.runtime.process import tune_interpreter
 from workers.scheduling.projection import TreatmentsProjection
 from workers.scheduling.scheduler import Scheduler
 
@@ -46,6 +46,7 @@ async def up() -> None:
     warn(settings)
     from workers.local.up import up as start  # noqa: PLC0415 - only this command needs a private RabbitMQ
 
+    tune_interpreter()
     await start(settings, say)
 
 
@@ -92,7 +93,7 @@ def _run(*roles: Role) -> None:
     warn(settings)
 
     def ready() -> None:
-        spare_collector()
+        tune_interpreter()
         hint(f"Ready: {', '.join(roles)}.")
 
     run_to_end(run_roles(settings, roles, on_ready=ready))

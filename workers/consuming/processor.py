@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import starmap
 from typing import Any, TypeVar, TypeVarTuple
 
 import structlog
@@ -124,12 +125,12 @@ class Processor:
         metrics.count_messages(summary.outcomes)
         if attempt.deferred is None:
             metrics.observe_waits((one.envelope.sent_at for one in messages), self.clock())
-        # This writes the log after the acknowledgement, so that nobody waits for it.
-        asyncio.get_running_loop().call_later(0, _log_outcomes, summary)
+        # This writes the log after the acknowledgement, which needs several turns of the loop.
+        asyncio.get_running_loop().call_later(0.002, _log_outcomes, summary)
         if summary.has_new_work:
             self.wake()
-        for context, result in summary.private_answers:
-            await self._answer_privately(context, result)
+        if summary.private_answers:  # together, so that they wait for the store only once
+            await asyncio.gather(*starmap(self._answer_privately, summary.private_answers))
 
     async def _answer_privately(
         self, context: HandlerContext[Any, Any], result: Mapping[str, JsonValue] | None

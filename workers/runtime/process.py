@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
@@ -23,6 +24,8 @@ Opening = Callable[[], AbstractAsyncContextManager[Store]]
 
 _OBJECTS_BETWEEN_SEARCHES = 10_000
 """A batch makes about 10,000 objects, nearly all without cycles. With Python's 700 the search took a sixth of the time."""
+_SWITCH_SECONDS = 0.0002
+"""How long a thread waits while another one computes. SQLite's thread waits so long for each row. Python's default is 5 ms."""
 EXIT_CODE = 70  # EX_SOFTWARE: the supervisor starts the process again
 
 
@@ -41,8 +44,9 @@ def new_loop() -> Callable[[], asyncio.AbstractEventLoop] | None:
     return uvloop.new_event_loop
 
 
-def spare_collector() -> None:
-    """Make the garbage collector run less often, and skip the present objects. Call this after start-up."""
+def tune_interpreter() -> None:
+    """Collect garbage less often and without the present objects. Switch threads more often. Call this after start-up."""
+    sys.setswitchinterval(_SWITCH_SECONDS)
     gc.collect()
     gc.freeze()
     gc.set_threshold(_OBJECTS_BETWEEN_SEARCHES, 10, 10)

@@ -8,6 +8,8 @@ writes the result. The process can stop at any moment: a repeated step gives the
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
@@ -34,12 +36,14 @@ from store.reviews.projection_progress import Horizon, Page, Progress
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord
 
-_PAGE_RECORDS = (
-    10_000  # Read at once, in whole messages. This limits memory. Fewer records would touch more pages for each.
+_PAGE_RECORDS = 10_000
+"""Read at once, in whole messages. This limits memory. Fewer records would touch more pages for each."""
+_SLICE_RECORDS = (
+    500  # New records in one transaction. Histories wait for it, and its pages must fit into SQLite's cache.
 )
-_SLICE_RECORDS = 1000  # New records in one transaction. It holds the write lock for about 40 milliseconds.
 _PATIENTS = 200  # Marked patients that are counted at once.
-_MARKS = 5000  # Patients that are marked in one transaction, and written forms of persons.
+_MARKS = 2000  # Patients that are marked in one transaction, and written forms of persons.
+_PAUSE_FACTOR = 9  # While messages arrive, the search for duplicates gets a tenth of the time. Nobody waits for it.
 _PATIENT = attrgetter("patient_key")
 
 
@@ -66,6 +70,7 @@ class TreatmentsProjection:
     _awaited: Horizon = field(default_factory=Horizon)
     _leased_until: datetime | None = None
     _turn: int = 0
+    _compares_at: float = 0.0
 
     async def run_once(self) -> int:
         """Do a part of the work; return 0 if there is none, or if another process does it.
@@ -80,7 +85,7 @@ class TreatmentsProjection:
         is_rebuild = progress.rebuild_to is not None and progress.passed_seq < progress.rebuild_to
         is_everybody_due = not is_rebuild and (progress.rebuild_to is not None or progress.numbers != numbers)
         if not (is_behind or is_everybody_due or state.late or state.is_any_stale):
-            return await self._compare_persons()
+            return await self._compare_persons(state)
         if not await self._holds_lease():
             return 0
         self._turn = progress.turn
@@ -185,17 +190,22 @@ class TreatmentsProjection:
         counted = await self.store.read(lambda tx: count_new(tx, records, found, self.programme.policy))
         await self._write(partial(write_new, records=records, found=found, counted=counted, today=self._today()))
 
-    async def _compare_persons(self) -> int:
+    async def _compare_persons(self, state: _State) -> int:
         """Look for persons who may be one, when there is nothing else to do. Return 0 if everybody was compared."""
-        turn = (await self.store.read(projection_progress.progress)).turn
+        begun = time.monotonic()
+        if begun < self._compares_at:
+            await asyncio.sleep(min(self._compares_at - begun, 0.5))  # new records must not wait for the whole pause
+            return 1
         result = await self.store.read(compare_new)
         if not result.is_any_new or not await self._holds_lease():
             return 0
-        self._turn = turn
+        self._turn = state.progress.turn
         try:
             await self._write(partial(write_comparison, result=result, now=self.clock()))
         except Conflict:  # Another process does the work.
             return 0
+        if (await self.store.read(projection_progress.horizon)).seq > state.horizon.seq:
+            self._compares_at = time.monotonic() + (time.monotonic() - begun) * _PAUSE_FACTOR
         return 1
 
     async def _mark_everybody(self, numbers: str) -> None:

@@ -33,7 +33,7 @@ async def test_the_older_fills_have_the_rows_that_the_projection_computes(tmp_pa
         await add_drugs(store, now)
         await add_people(store, range(4), now.date())
         written = [await rows(store, query) for query in queries]
-        await both.review(0, name="ROBIN")
+        await both.review(0, name="ROBIN", zip_code="06103")  # the records need a message
         await change(store, "UPDATE dispensations SET seq = (SELECT max(seq) FROM inbox)")
         await both.rebuilt()
         assert [await rows(store, query) for query in queries] == written

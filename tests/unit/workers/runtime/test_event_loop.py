@@ -9,16 +9,17 @@ from collections.abc import Iterator
 
 import pytest
 
-from workers.runtime.process import new_loop, run, spare_collector
+from workers.runtime.process import new_loop, run, tune_interpreter
 
 
 @pytest.fixture
 def collector() -> Iterator[None]:
     """The collector is afterwards as it was."""
-    before = gc.get_threshold()
+    before, seconds = gc.get_threshold(), sys.getswitchinterval()
     yield
     gc.unfreeze()
     gc.set_threshold(*before)
+    sys.setswitchinterval(seconds)
 
 
 def test_a_process_runs_on_the_quick_loop_where_it_is_installed() -> None:
@@ -41,6 +42,6 @@ def test_a_process_runs_without_the_quick_loop_too(monkeypatch: pytest.MonkeyPat
 @pytest.mark.usefixtures("collector")
 def test_the_collector_leaves_alone_what_start_up_made() -> None:
     """And it searches seldom."""
-    spare_collector()
+    tune_interpreter()
     assert gc.get_freeze_count() > 1000
     assert gc.get_threshold()[0] == 10_000
