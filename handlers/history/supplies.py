@@ -48,7 +48,7 @@ async def dispensed_to(
 ) -> Dispensings:
     """Return all supplies of these patient ids that were filled between two days.
 
-    ``born_on`` are the birth dates by which records are searched that arrived a moment ago.
+    Records that arrived a moment ago are searched by birth date: ``born_on``, and those in older records.
 
     Raises:
         Refuse: There are more than ``FILLS_MAX``.
@@ -56,6 +56,7 @@ async def dispensed_to(
     whose = await _whose(tx, people)
     keys = whose.by_key(dict.fromkeys(people, ""))
     known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=FILLS_MAX + 1)
+    born_on = {*born_on, *(row["patient_born_on"] for row in known or await fills.newest(tx, keys))}
     unread = await fills.unread(tx, born_on, from_on=from_on, to_on=to_on)
     records = [(record_in(row), row) for row in (*known, *unread.rows)]
     found = {record.key: (record, row) for record, row in records if whose.owner_of(record) in people}

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from datetime import date, datetime
 
 from store.contract import Row, Transaction, as_moment
-from store.reviews import projection_progress
 from store.reviews.treatments import month_of, months
 
 UNREAD_MAX = 5000
@@ -76,17 +75,13 @@ async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to
 
     Without a day, it returns the records of all.
     """
-    passed = (await projection_progress.progress(tx)).passed_seq
-    last = await tx.row("stream.newest")
-    upto = last["seq"] if last else 0
-    if upto <= passed:
-        return Found((), None)
-    beyond = await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX)
-    complete_to = None
-    if beyond is not None:
-        upto = beyond["seq"] - 1
-        message = await tx.row("fills.received_at", seq=beyond["seq"])
-        complete_to = as_moment(message["received_at"]) if message else None
+    state = await tx.row("fills.unread_messages")
+    assert state is not None, "the migration makes the row"
+    passed, upto, missing = state
+    if beyond := await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX):
+        upto, missing = beyond["seq"] - 1, missing or beyond["seq"]
+    message = await tx.row("fills.received_at", seq=missing) if missing else None
+    complete_to = as_moment(message["received_at"]) if message else None
     rows = await tx.rows(
         "fills.unread",
         after=passed,

@@ -46,6 +46,12 @@ CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispe
 WHERE d.state = 'active'
 ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
 
+-- name: unread_messages
+-- The last message that the projection has passed, the newest one, and the first that stored records after it was passed.
+SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
+    (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq
+FROM projections WHERE name = 'treatments'
+
 -- name: unread sqlite
 -- Rule 90: The newest records of people with some birth dates, or of all. The projection has not read these records yet.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,

@@ -19,7 +19,7 @@ from messages.history import Criteria, HistoryActivityRequested, HistoryCopyRequ
 from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
 from workers.cli.files import APP_ID
-from workers.cli.output import hint, print_json, print_list, print_table, say, say_folded
+from workers.cli.output import counted, hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.submissions import show_answer
 from workers.client import Publisher
 from workers.factory import now
@@ -252,7 +252,7 @@ def _show(report: HistoryReport) -> None:
     say()
     rows = [row for _, group in view(report).groups for row in group]
     columns = ("no", "filled", "drug", "qty", "days", "until", "MME a day", "prescriber", "pharmacy", "note")
-    print_table(f"{len(rows)} fills", columns, [_cells(row) for row in rows])
+    print_table(counted(len(rows), "fill"), columns, [_cells(row) for row in rows])
     for one in report.alerts or ():
         say_folded(f"Alert of {inline(one.posted_at.date())} by {one.author} ({one.concern}): {one.text}")
     if report.access is not None:
@@ -281,7 +281,7 @@ def _show_activity(report: HistoryReport) -> None:
     days = f"{inline(report.period.from_on)} to {inline(report.period.to_on)}"
     columns = ("filled", "patient", "born", "drug", "qty", "days", "prescription", "prescriber", "pharmacy")
     rows = [_activity_cells(report, fill) for fill in report.fills]
-    print_table(f"{len(rows)} fills of {report.subject}, {days}", columns, rows)
+    print_table(f"{counted(len(rows), 'fill')} of {report.subject}, {days}", columns, rows)
     if report.complete_to < report.made_at:
         say_folded("Many new records are being read. The newest fills may be missing. Ask again in a few minutes.")
     _say_notices(report)

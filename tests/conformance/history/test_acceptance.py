@@ -22,10 +22,11 @@ from messages.patient import PatientToldApart
 from messages.review import ReviewCaseOpened
 from store.contract import Store
 from store.dispensing import drugs
+from store.messaging import inbox
 from store.registration import agencies
 from tests.helpers.histories import Office, a_key
 from tests.helpers.people import DELEGATE, OFFICER, PRESCRIBER, link, open_account
-from tests.helpers.records import OPIOID, drug, know_drugs
+from tests.helpers.records import OPIOID, drug, envelope, handle, know_drugs, receive, record
 
 
 @pytest.fixture
@@ -216,3 +217,25 @@ async def test_an_unfinished_search_does_not_say_that_there_are_no_fills(
     assert answer.text and "Ask again" in answer.text
     await office.read_all()
     assert (await office.ask("ADA", "Sam", "Newman", "1966-06-06")).outcome == "no-data"
+
+
+async def test_rule_90_a_new_fill_is_shown_if_the_user_mistyped_the_birth_date(office: Office) -> None:
+    await office.fills("Robin", "Example", "1980-01-31")
+    await office.read_all()
+    await office.fills("Robin", "Example", "1980-01-31")
+    answer = await office.ask("ADA", "Robin", "Example", "1980-01-30")
+    assert fills_of(await office.choose("ADA", answer, 1)) == 2
+
+
+async def test_rule_90_a_fill_whose_message_had_to_wait_is_never_denied(office: Office) -> None:
+    """The projection passed the message while it waited. Until it reads it again, the search says that it is not complete."""
+    message = envelope(record())
+    seq = await office.store.write(lambda tx: receive(tx, message))
+    await office.store.write(lambda tx: inbox.settle(tx, seq, "waiting", None, office.now))
+    await office.read_all()
+    assert (await office.ask("ADA", "Robin", "Example", "1980-01-01")).outcome == "no-data"
+    await office.store.write(lambda tx: handle(tx, message, seq))
+    await office.store.write(lambda tx: inbox.settle(tx, seq, "done", None, office.now))
+    assert (await office.ask("ADA", "Robin", "Example", "1980-01-01")).outcome == "error"
+    await office.read_all()
+    assert fills_of(await office.ask("ADA", "Robin", "Example", "1980-01-01")) == 1
