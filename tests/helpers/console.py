@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
 import subprocess
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
@@ -80,9 +81,17 @@ async def served_console(
         await serving
 
 
-def chromium() -> str:
-    """The system's browser, or Debian's, unpacked without root."""
-    return shutil.which("chromium") or str(unpacked("chromium") / "usr/bin/chromium")
+def chromium() -> dict[str, Any]:
+    """Return how to start the installed Chromium, or an unpacked one with its own libraries and fonts."""
+    if installed := shutil.which("chromium"):
+        return {"executable_path": installed}
+    folder = unpacked("chromium")
+    fonts = folder.with_suffix(".fonts")
+    system = '<include ignore_missing="yes">/etc/fonts/fonts.conf</include>'
+    fonts.write_text(f"<fontconfig>{system}<dir>{folder}/usr/share/fonts</dir></fontconfig>")
+    libraries = ":".join(sorted({str(path.parent) for path in folder.rglob("*.so*")}))
+    variables = os.environ | {"LD_LIBRARY_PATH": libraries, "FONTCONFIG_FILE": str(fonts)}
+    return {"executable_path": folder / "usr/lib/chromium/chromium", "env": variables}  # usr/bin needs an installation
 
 
 def unpacked(package: str) -> Path:
@@ -105,7 +114,7 @@ async def signed_in(opened: Chromium, site: Site, **options: Any) -> AsyncIterat
 async def browser() -> AsyncIterator[Chromium]:
     async with async_playwright() as playwright:
         opened = await playwright.chromium.launch(
-            executable_path=chromium(), args=["--no-sandbox", "--disable-gpu", "--disable-quic"]
+            **chromium(), args=["--no-sandbox", "--disable-gpu", "--disable-quic"]
         )
         try:
             yield opened
