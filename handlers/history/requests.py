@@ -69,6 +69,7 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
 async def respond(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Search for the person of a request, and answer (rules 82, 83, 87)."""
     criteria = Criteria.model_validate_json(request.criteria)
+    is_complete = await fills.is_complete(context.tx)  # the projection may catch up during the search
     found = await find_persons(context.tx, criteria, is_animal=asker.sees == "animals")
     exact = [one for one in found if one.is_exact]
     if len(exact) == 1:
@@ -76,7 +77,7 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
         return await release(context, asker, request, [exact[0].patient_id], similar)
     listed = [(one.patient_id, one.shown(no)) for no, one in enumerate(found[:LISTED_MAX], start=1)]
     outcome: AnswerOutcome = "choose" if listed else "no-data"
-    if not listed and not await fills.is_complete(context.tx):  # "no fills" would be a dangerous answer
+    if not listed and not is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
     await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
     if outcome == "no-data":

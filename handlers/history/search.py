@@ -54,6 +54,7 @@ async def find_persons(tx: Transaction, criteria: Criteria, *, is_animal: bool =
         criteria.gender or "",
         (criteria.zip or "")[:5],
     )
+    unread = (await fills.unread(tx, [wanted.born_on], from_on=_FIRST_DAY, to_on=_LAST_DAY)).rows
     found = await identities.candidates(
         tx,
         born_on=wanted.born_on,
@@ -61,7 +62,6 @@ async def find_persons(tx: Transaction, criteria: Criteria, *, is_animal: bool =
         zip_code=wanted.zip,
         is_animal=is_animal,
     )
-    unread = (await fills.unread(tx, [wanted.born_on], from_on=_FIRST_DAY, to_on=_LAST_DAY)).rows
     new = [one for one in map(identity_in, unread) if one.is_animal == is_animal]
     scored = [(points(wanted, one), is_exact(wanted, one), one) for one in {*found, *new}]
     near = [one for one in scored if one[0] >= POINTS_MIN or one[1]]

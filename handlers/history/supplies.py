@@ -55,9 +55,12 @@ async def dispensed_to(
     """
     whose = await _whose(tx, people)
     keys = whose.by_key(dict.fromkeys(people, ""))
-    known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=FILLS_MAX + 1)
-    born_on = {*born_on, *(row["patient_born_on"] for row in known or await fills.newest(tx, keys))}
     unread = await fills.unread(tx, born_on, from_on=from_on, to_on=to_on)
+    known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=FILLS_MAX + 1)
+    if others := {row["patient_born_on"] for row in known or await fills.newest(tx, keys)}.difference(born_on):
+        return await dispensed_to(
+            tx, people, born_on=others.union(born_on), from_on=from_on, to_on=to_on, policy=policy
+        )
     records = [(record_in(row), row) for row in (*known, *unread.rows)]
     found = {record.key: (record, row) for record, row in records if whose.owner_of(record) in people}
     if len(found) > FILLS_MAX:

@@ -67,19 +67,18 @@ async def of_dispenser(tx: Transaction, dispenser: str, *, from_on: date, to_on:
 
 async def is_complete(tx: Transaction) -> bool:
     """Return whether a search covers all records. After a large file, some people may be missing for a while."""
-    return (await unread(tx, (), from_on=date.min, to_on=date.min)).complete_to is None
+    *_, missing = await _unread_messages(tx)
+    return missing is None
 
 
 async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date) -> Found:
     """Return the active records that the projection has not read yet, of people who were born on one of these days.
 
     Without a day, it returns the records of all.
+
+    Call this before you read the tables of the projection. On PostgreSQL it may move on meanwhile, and both would lack a record.
     """
-    state = await tx.row("fills.unread_messages")
-    assert state is not None, "the migration makes the row"
-    passed, upto, missing = state
-    if beyond := await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX):
-        upto, missing = beyond["seq"] - 1, missing or beyond["seq"]
+    passed, upto, missing = await _unread_messages(tx)
     message = await tx.row("fills.received_at", seq=missing) if missing else None
     complete_to = as_moment(message["received_at"]) if message else None
     rows = await tx.rows(
@@ -91,3 +90,13 @@ async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to
         to_on=to_on.isoformat(),
     )
     return Found(rows, complete_to)
+
+
+async def _unread_messages(tx: Transaction) -> tuple[int, int, int | None]:
+    """Return the messages after which and up to which a search reads, and the first message that it leaves out."""
+    state = await tx.row("fills.unread_messages")
+    assert state is not None, "the migration makes the row"
+    passed, upto, missing = state
+    if beyond := await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX):
+        upto, missing = beyond["seq"] - 1, missing or beyond["seq"]
+    return passed, upto, missing

@@ -5,14 +5,20 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from typing import Any
 
 import pytest
 
+from handlers.history.search import find_persons
+from handlers.history.supplies import dispensed_to
+from handlers.policy import Policy
+from messages.history import Criteria
 from store.contract import Store, Transaction
+from store.history import fills, identities
 from store.postgres import PostgresStore, open_postgres
 from tests.helpers.databases import rows
+from tests.helpers.histories import Office
 from tests.helpers.records import PROGRAMME, bring, brings, know_drugs, record
 from workers.scheduling.projection import TreatmentsProjection
 
@@ -121,3 +127,34 @@ async def test_any_interleaving_of_workers_is_read_whole(store: PostgresStore) -
     await running
     await project(projection)
     assert await read(store) == sorted(f"{number}{one}" for number in range(1, 5) for one in range(10))
+
+
+@pytest.mark.parametrize(("module", "query"), [(identities, "candidates"), (fills, "of_keys")])
+async def test_a_history_loses_no_fill_that_the_projection_reads_meanwhile(
+    store: Store, monkeypatch: pytest.MonkeyPatch, module: object, query: str
+) -> None:
+    """Each statement of a transaction sees what others have committed since the last one."""
+    await bring(store, record())
+    read = getattr(module, query)
+
+    async def overtaken(*arguments: object, **options: object) -> object:
+        found = await read(*arguments, **options)
+        await Office(store).read_all()
+        return found
+
+    async def count_fills(tx: Transaction) -> int:
+        found = await find_persons(
+            tx, Criteria(last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1))
+        )
+        history = await dispensed_to(
+            tx,
+            [one.patient_id for one in found],
+            born_on=["1980-01-01"],
+            from_on=date.min,
+            to_on=date.max,
+            policy=Policy(),
+        )
+        return len(history.supplies)
+
+    monkeypatch.setattr(module, query, overtaken)
+    assert await store.write(count_fills) == 1

@@ -38,9 +38,7 @@ from store.reviews.treatments import PatientRecord
 
 _PAGE_RECORDS = 10_000
 """Read at once, in whole messages. This limits memory. Fewer records would touch more pages for each."""
-_SLICE_RECORDS = (
-    500  # New records in one transaction. Histories wait for it, and its pages must fit into SQLite's cache.
-)
+_SLICE_RECORDS = 500  # New records in one transaction. On SQLite, histories wait for it.
 _PATIENTS = 200  # Marked patients that are counted at once.
 _MARKS = 2000  # Patients that are marked in one transaction, and written forms of persons.
 _PAUSE_FACTOR = 9  # While messages arrive, the search for duplicates gets a tenth of the time. Nobody waits for it.
