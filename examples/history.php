@@ -34,7 +34,8 @@ $response = file_get_contents(getenv('ENTRANCE_URL') . '/messages/history.reques
     'content' => json_encode([
         'request_id' => $id, 'requester' => getenv('TEST_ACCOUNT'), 'is_current_patient' => true,
         'patient' => ['last_name' => $last, 'first_name' => $first, 'date_of_birth' => $born],
-        'period' => ['from_on' => date('Y-m-d', strtotime('-2 years')), 'to_on' => date('Y-m-d')],
+        'period' => ['from_on' => date('Y-m-d', strtotime('-2 years')),
+            'to_on' => date_create('now America/New_York')->format('Y-m-d')], // today in the program's time zone
         'answer_key' => ['kty' => 'EC', 'crv' => 'P-256', 'x' => encode(str_pad($point['x'], 32, "\0", STR_PAD_LEFT)),
                          'y' => encode(str_pad($point['y'], 32, "\0", STR_PAD_LEFT))],
     ]),
