@@ -43,16 +43,20 @@ class Stage:
         await store.close()
         return path
 
+    def environment(self, store: Path | str) -> dict[str, str]:
+        """Return the settings of a process."""
+        return os.environ | {
+            "PMP_AMQP_URL": self.amqp_url, "PMP_MANAGEMENT_URL": self.management_url, "PMP_STORE": str(store),
+            "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*"]}),
+            "PMP_SPEAKS_FOR": json.dumps({user(self.amqp_url): GROUPS}),
+        }  # fmt: skip
+
     @contextmanager
     def process(
         self, module: str, store: Path | str, *arguments: str, **extra: str
     ) -> Iterator[subprocess.Popen[bytes]]:
         """Run a module as a process, and end it with SIGTERM. Show its output if it fails."""
-        environment = os.environ | {
-            "PMP_AMQP_URL": self.amqp_url, "PMP_MANAGEMENT_URL": self.management_url, "PMP_STORE": str(store),
-            "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*"]}),
-            "PMP_SPEAKS_FOR": json.dumps({user(self.amqp_url): GROUPS}),
-        } | extra  # fmt: skip
+        environment = self.environment(store) | extra
         said = self.folder / f"{module}.log"
         with said.open("wb") as log:
             process = subprocess.Popen(

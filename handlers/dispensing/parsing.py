@@ -156,7 +156,7 @@ class _Good:
     def _content(self, record: Record) -> Content:
         """Return the content to store. Records share equal texts to save memory."""
         pat, dsp, pre, shared = record.pat, record.dsp, record.pre, self._shared
-        return Content(
+        values = (
             record.dispenser,
             record.prescription_number,
             record.filled_on,
@@ -184,6 +184,7 @@ class _Good:
             "",
             record.ingredients,
         )
+        return Content._make(values)
 
 
 def open_error(record: Content | Record, faults: Sequence[Fault]) -> OpenError:

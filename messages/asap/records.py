@@ -39,20 +39,20 @@ class Patient(NamedTuple):
 class SegmentReader:
     """Split the segments of one kind, and pad them to the width of the version."""
 
-    __slots__ = ("_is_clean", "_separator", "_width", "blank")
+    __slots__ = ("_is_clean", "_separator", "blank")
 
     def __init__(self, version: str, segment: str, separator: str) -> None:
-        self._width = len(table(version)[segment])
         self._separator = separator
         self._is_clean = clean(version, segment, separator).fullmatch
-        self.blank = ("",) * (self._width + 1)
+        self.blank = ("",) * (len(table(version)[segment]) + 1)
 
     def read(self, text: str) -> tuple[list[str], bool]:
         """Return the fields (in PAT, ``[7]`` is PAT07), and whether no single field has a fault."""
-        short = self._width - text.count(self._separator)
-        if short > 0:
-            text += self._separator * short
-        return text.split(self._separator), self._is_clean(text) is not None
+        fields = text.split(self._separator)
+        if missing := self.blank[len(fields) :]:
+            fields += missing
+            text += self._separator * len(missing)
+        return fields, self._is_clean(text) is not None
 
 
 class RecordReader:

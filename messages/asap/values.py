@@ -165,14 +165,15 @@ class ContentDigest:
     """
 
     def __init__(self, separator: str = "") -> None:
-        self._separator, self._padding = separator, (f" {separator}", f"{separator} ", " \n")
+        self._separator, escaped = separator, re.escape(separator)
+        self._padding = re.compile(rf" (?:\n|{escaped}|(?<={escaped} ))")  # a blank at either end of a field
         self._hash = blake2b(digest_size=16)
 
     def add_segments(self, pieces: Sequence[str]) -> None:
         """Add the next segments. Nearly none is padded: only where one is, fields are looked at one by one."""
         separator = self._separator
         text = "\n".join([piece.rstrip(separator) for piece in pieces]) + "\n"
-        if any(padding in text for padding in self._padding):
+        if self._padding.search(text):
             plain = (separator.join(map(str.strip, piece.split(separator))).rstrip(separator) for piece in pieces)
             text = "\n".join(plain) + "\n"
         self._hash.update(text.replace(separator, "*").encode())

@@ -91,9 +91,10 @@ async def store_new(tx: Transaction, contents: Sequence[Content], *, now: dateti
 
     An active record is a duplicate. A voided one becomes active again.
     """
+    message = (seq,)
     for start in range(0, len(contents), _SLICE_ROWS):
         part = contents[start : start + _SLICE_ROWS]
-        stored = await tx.insert_all("dispensations.insert", [(*content, seq) for content in part])
+        stored = await tx.insert_all("dispensations.insert", [content + message for content in part])
         if stored < len(part):
             stored += await _store_known(tx, part, now=now, seq=seq)
         counts.stored += stored
