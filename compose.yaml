@@ -15,7 +15,7 @@ services:
 
   postgres:
     image: docker.io/library/postgres:17
-    environment: { POSTGRES_USER: pmp, POSTGRES_PASSWORD: "${PASSWORD:?}" }
+    environment: { POSTGRES_USER: pmp, POSTGRES_PASSWORD: "${PASSWORD:?}", POSTGRES_INITDB_ARGS: --lc-collate=C }
     volumes: ["postgres:/var/lib/postgresql/data"]
     healthcheck: { test: pg_isready -U pmp, interval: 5s, retries: 30 }
 

@@ -7,6 +7,7 @@ import os
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 
@@ -17,9 +18,12 @@ from bench.figures import Row, Size
 from bench.histories import Site, new_site
 from bench.load import FILE_KIND
 from bench.stage import Stage
+from handlers.policy import Policy
 from handlers.reviews.patient_identity import patient_key, sounds_of
+from handlers.reviews.treatments import reminded_on
 from messages.envelope import ASAP, Envelope
-from store.contract import Value, is_postgres
+from store.contract import Transaction, Value, is_postgres
+from store.reviews import treatments
 from store.statements import statements
 from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database, postgres_server
@@ -82,12 +86,12 @@ async def _grow(stage: Stage, where: str, sizes: list[int], size: Size) -> Resul
 
 
 async def _measure(site: Site, size: Size) -> dict[str, float]:
-    await _store_files(site)  # The first files warm up the store.
+    await _store_files(site, await _store_reviews(site))  # The first files warm up the store.
     await site.project()
-    found = {"records stored a second": await _store_files(site)}
-    begun = _cpu_seconds()
-    await site.project()
-    found["projection, records per CPU second"] = _FILES * _FILE_RECORDS / (_cpu_seconds() - begun)
+    found = {"records stored a second": await _store_files(site, await _store_reviews(site))}
+    found["projection, records per CPU second"] = _FILES * _FILE_RECORDS / await _project(site)
+    found["projection without a backlog"] = await _without_backlog(site)
+    found["daily counts of due and missed reviews, ms"] = await site.store.read(_daily_counts)
     asked = _questions()["fills.of_keys"]
     found["all fills of a patient, ms"] = statistics.median(
         await timed(lambda: site.store.read(lambda tx: tx.rows("fills.of_keys", **asked)))
@@ -107,26 +111,53 @@ async def _measure(site: Site, size: Size) -> dict[str, float]:
     return found | {"disk, GB": (await rows(site.store, f"SELECT {query}"))[0][0] / 1e9}
 
 
-async def _store_files(site: Site) -> float:
-    """Store reviews, and then the files that they belong to. Return the records a second."""
-    files, at, people = [next(site.files) for _ in range(_FILES)], now(), max(site.people, state.PEOPLE)
+async def _project(site: Site) -> float:
+    """Run the projection. Return its processor time in seconds."""
+    begun = _cpu_seconds()
+    await site.project()
+    return _cpu_seconds() - begun
+
+
+async def _without_backlog(site: Site) -> float:
+    """Return the records per CPU second if the projection gets the reviews of one file first, and then the file."""
+    files = await _store_reviews(site, 1)
+    seconds = await _project(site)
+    await _store_files(site, files)
+    return _FILE_RECORDS / (seconds + await _project(site))
+
+
+async def _daily_counts(tx: Transaction) -> float:
+    """Return the milliseconds of the queries for the prescribers' reminders and the administrators' digest."""
+    today, begun = now().date(), time.perf_counter()
+    assert await treatments.due(tx, today=today, to_on=today + timedelta(14), reminded_on=reminded_on(today, Policy()))
+    assert await treatments.missed_counts(tx, from_on=today - timedelta(30), to_on=today)
+    return (time.perf_counter() - begun) * 1000
+
+
+async def _store_reviews(site: Site, number: int = _FILES) -> dict[int, bytes]:
+    """Store the reviews that belong to the next files. Return these files."""
+    files, at, people = [next(site.files) for _ in range(number)], now(), max(site.people, state.PEOPLE)
     for file in files:
         await site.store.write(partial(state.add_reviews, file=file, records=_FILE_RECORDS, now=at, people=people))
-    bodies = {file: state.state_file(file, _FILE_RECORDS, at, people) for file in files}
+    return {file: state.state_file(file, _FILE_RECORDS, at, people) for file in files}
+
+
+async def _store_files(site: Site, files: dict[int, bytes]) -> float:
+    """Store the files. Return the records a second."""
     with ThreadPoolExecutor(2) as threads:
         processor = processor_of(load_settings(publishers={"bench": ("dispensation.*",)}), site.store, threads)
         begun = time.perf_counter()
-        for file, body in bodies.items():
+        for file, body in files.items():
             await processor.process(
-                Attempt([Envelope(f"growth-{file}", FILE_KIND, "bench", body, content_type=ASAP)], at)
+                Attempt([Envelope(f"growth-{file}", FILE_KIND, "bench", body, content_type=ASAP)], now())
             )
         seconds = time.perf_counter() - begun
     stored = await rows(
         site.store,
-        f"SELECT count(*) FROM dispensations WHERE seq > (SELECT max(seq) - {_FILES} FROM inbox) AND seq > 0",
+        f"SELECT count(*) FROM dispensations WHERE seq > (SELECT max(seq) - {len(files)} FROM inbox) AND seq > 0",
     )
-    assert stored == [(_FILES * _FILE_RECORDS,)], stored
-    return _FILES * _FILE_RECORDS / seconds
+    assert stored == [(len(files) * _FILE_RECORDS,)], stored
+    return len(files) * _FILE_RECORDS / seconds
 
 
 def _cpu_seconds() -> float:

@@ -30,8 +30,8 @@ class Conflict(PmpError):
 class Row(Protocol):
     """One row of a result. Read one column by its name, or iterate over all values."""
 
-    def __getitem__(self, column: str, /) -> Any:
-        """Return the column's value."""
+    def __getitem__(self, column: str | slice, /) -> Any:
+        """Return the value of a column, or the values of a range of columns."""
 
     def __iter__(self) -> Iterator[Any]:
         """Return all values in the order of the columns. For many rows this is three times as fast as reading by name."""

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
 from datetime import timedelta
 
-from handlers.digest import DigestContext, Rows, digest_section, rows_of
+from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
 from store.reviews import alerts, reviews, treatments
 
 _MISSED_DAYS = 30
@@ -32,13 +31,9 @@ async def queries_refused(context: DigestContext) -> Rows:
 @digest_section(60, "Prescriptions without a patient review", "Talk to these prescribers.")
 async def reviews_missed(context: DigestContext) -> Rows:
     """Return the prescribers who wrote without a review in time in the last 30 days, and how often (rule 51)."""
-    return await rows_of(_missed(context), lambda one: f"{one[0]}, {_times(one[1])}")
-
-
-async def _missed(context: DigestContext) -> AsyncIterator[Sequence[tuple[str, int]]]:
     from_on = context.today - timedelta(days=_MISSED_DAYS)
-    async for page in treatments.missed_counts(context.tx, from_on=from_on, to_on=context.today):
-        yield list(page.items())
+    missed = await treatments.missed_counts(context.tx, from_on=from_on, to_on=context.today)
+    return first_rows([f"{prescriber}, {_times(number)}" for prescriber, number in missed.items()])
 
 
 def _times(number: int) -> str:

@@ -58,7 +58,7 @@ def is_animal(species: str) -> bool:
     return species == _ANIMAL
 
 
-@lru_cache(maxsize=16_384)  # more than the projection reads at once
+@lru_cache(maxsize=256)  # the fills of a history have the same person
 def patient_key(person: Person) -> str:
     """Return the key of a patient: 32 hexadecimal digits. Nobody can find the person from the key alone.
 
@@ -68,8 +68,7 @@ def patient_key(person: Person) -> str:
     names = sorted(("".join(name_words(person.last_name)), "".join(name_words(person.first_name))))
     known_by = person.gender if person.gender in ("F", "M") else person.zip[:5]
     species: Literal["animal", "human"] = "animal" if is_animal(person.species) else "human"
-    written = "\x1f".join((species, *names, person.born_on, known_by))
-    return _digest(written)[:KEY_DIGITS]
+    return keyed_hash(species, *names, person.born_on, known_by)[:KEY_DIGITS]
 
 
 def part_of(key: str, zip_code: str) -> str:
@@ -80,7 +79,8 @@ def part_of(key: str, zip_code: str) -> str:
 class _Site:
     """Hold the secret of this site's store."""
 
-    secret = b""
+    hasher: hmac.HMAC | hashlib._Hash = hashlib.sha256()
+    """A hash that has read only the secret. Older stores have no secret, so their keys stay the same."""
 
 
 def use_secret(secret: str) -> None:
@@ -88,21 +88,15 @@ def use_secret(secret: str) -> None:
 
     Without a secret, anybody who knows a name could try all birth dates and recognise the key.
     """
-    if bytes.fromhex(secret) != _Site.secret:
-        _Site.secret = bytes.fromhex(secret)
-        patient_key.cache_clear()
+    _Site.hasher = hmac.new(bytes.fromhex(secret), digestmod="sha256") if secret else hashlib.sha256()
+    patient_key.cache_clear()
 
 
 def keyed_hash(*facts: str) -> str:
     """Return a keyed hash of some facts about a person. Nobody can find the facts from the hash alone."""
-    return _digest("\x1f".join(facts))
-
-
-def _digest(text: str) -> str:
-    """Return a keyed hash. Older stores have no secret, so their keys stay the same."""
-    if not _Site.secret:
-        return hashlib.sha256(text.encode()).hexdigest()
-    return hmac.digest(_Site.secret, text.encode(), "sha256").hex()
+    hasher = _Site.hasher.copy()
+    hasher.update("\x1f".join(facts).encode())
+    return hasher.hexdigest()
 
 
 def key_and_part(patient_id: str) -> tuple[str, str]:
@@ -110,11 +104,15 @@ def key_and_part(patient_id: str) -> tuple[str, str]:
     return patient_id[:KEY_DIGITS], patient_id[KEY_DIGITS:]
 
 
-@lru_cache(maxsize=16_384)  # the same names again and again
 def name_words(text: str) -> tuple[str, ...]:
     """Return the words of a name without case, accents, suffixes and initials. A placeholder stays what it is."""
     if text.isascii() and text.isalnum():  # one plain word, as most names are
         return (text.lower(),)
+    return _main_words(text)
+
+
+@lru_cache(maxsize=16_384)  # the same names again and again
+def _main_words(text: str) -> tuple[str, ...]:
     words = _words(text)
     kept = [word for word in words if word not in _SUFFIXES] or words
     long = [word for place, word in enumerate(kept) if len(word) > 1 or (place == 0 and word in _PARTICLES)]
@@ -128,7 +126,7 @@ def sounds_of(last_name: str, first_name: str) -> str:
     return " ".join(sorted((sound_of(last_name), sound_of(first_name))))
 
 
-@lru_cache(maxsize=16_384)
+@lru_cache(maxsize=2048)
 def sound_of(name: str) -> str:
     """Return how the first word of a name sounds. It may be empty, for example for Chinese characters."""
     return nysiis(name_words(name)[0])[:_SOUND_LETTERS]

@@ -14,10 +14,11 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
+from typing import TypeVar
 
 from handlers.policy import Policy
 from handlers.reviews.clinical_alerts import Supply, alerts_of, switched_on
-from handlers.reviews.patient_identity import PatientLookup, Person, concerned_by, is_animal, patient_key, sounds_of
+from handlers.reviews.patient_identity import Person, concerned_by, is_animal, patient_key
 from handlers.reviews.treatments import SCHEDULES, course_of, join, plus, with_reviews
 from store.contract import Row, Transaction
 from store.dispensing.drugs import UNKNOWN, Drug, by_ndc
@@ -27,6 +28,7 @@ from store.reviews.alerts import Crossing
 from store.reviews.reviews import Review
 from store.reviews.treatments import Mark, PatientRecord, RecordKey, Treatment, month_of
 
+K = TypeVar("K")
 _EXEMPT = "exempt:"
 _FIRST_DAY, _LAST_DAY = date(1900, 1, 1), date(2999, 12, 31)
 """Alerts count other dates as one of these. The days around a date in the year 1 or 9999 may be outside the calendar."""
@@ -70,26 +72,12 @@ async def write(tx: Transaction, counted: Counted, *, today: date) -> None:
         await alerts.replace_crossings(tx, counted.alerts_since, counted.alerts, noticed_on=today)
 
 
-def new_and_changed(rows: Iterable[Row]) -> tuple[list[PatientRecord], dict[RecordKey, PatientRecord | None]]:
-    """Sort what was read into new records, and the present state of changed ones: None if the record was voided."""
-    new: list[PatientRecord] = []
-    changed: dict[RecordKey, PatientRecord | None] = {}
-    for row in rows:
-        *_, state, revision = row
-        record = record_in(row)
-        if revision > 1:
-            changed[record.key] = record if state == "active" else None
-        elif state == "active":
-            new.append(record)
-    return new, changed
-
-
 def record_in(row: Row) -> PatientRecord:
     """Return a stored record under its patient. The row begins with the columns of the query ``stream.changed``."""
     (
         dispenser, number, filled_on, fill_number, quantity, partial_fill, last_name, first_name, born_on, gender, zip_code,
-        species, dea, npi, written_on, days_supply, product_id, ingredients, marks, *_,
-    ) = row  # fmt: skip
+        species, dea, npi, written_on, days_supply, product_id, ingredients, marks,
+    ) = row[:19]  # fmt: skip
     return PatientRecord(
         month_of(filled_on),
         patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
@@ -108,9 +96,12 @@ def record_in(row: Row) -> PatientRecord:
     )
 
 
-def identity_in(row: Row) -> Identity:
-    """Return the written form of the patient in a stored record. The row begins as in ``record_in``."""
-    _, _, _, _, _, _, last_name, first_name, born_on, gender, zip_code, species, *_ = row
+def identity_in(row: Row, key: str = "") -> Identity:
+    """Return the written form of the patient in a stored record. The row begins as in ``record_in``.
+
+    Pass the patient key if it is known. That saves time.
+    """
+    last_name, first_name, born_on, gender, zip_code, species = row[6:12]
     return Identity(
         born_on,
         int(is_animal(species)),
@@ -118,14 +109,8 @@ def identity_in(row: Row) -> Identity:
         " ".join(first_name.upper().split()),
         gender,
         "".join(zip_code.split()).upper()[:5],
-        patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
+        key or patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
     )
-
-
-def identities_in(rows: Iterable[Row]) -> list[tuple[Identity, str]]:
-    """Return the written forms of the patients in active records, with the sound of their names."""
-    found = {identity_in(row) for row in rows if row["state"] == "active"}
-    return [(one, sounds_of(one.last_name, one.first_name)) for one in sorted(found)]
 
 
 async def count_new(
@@ -138,19 +123,18 @@ async def count_new(
     marks: dict[str, str] = {}
     reviewed_keys = {one.patient_key for one in found}
     shared = await patients.merged_or_told_apart(tx, reviewed_keys | {one.patient_key for one in records})
-    if shared or any(switched_on(policy)):
-        marks = _first_days(one for one in records if one.patient_key in shared or any(switched_on(policy)))
+    has_alerts = any(switched_on(policy))
+    if shared or has_alerts:
+        marks = _first_days(one for one in records if has_alerts or one.patient_key in shared)
         marks |= dict.fromkeys(reviewed_keys & shared, "")
     supplied = await _supplied(tx, ((one.patient_key, one) for one in records if one.patient_key not in marks))
-    reviewed = _by_pair((one.patient_key, one) for one in found if one.patient_key not in shared)
-    since = {pair: min(days) for pair, days in reviewed.items()}
-    for patient, record, _ in supplied:
-        pair = patient, record.prescriber
-        since[pair] = min(since.get(pair, record.filled_on), record.filled_on)
-    for pair, days in (
-        await _reviewed(tx, PatientLookup.each_alone({one[0] for one in supplied}), supplied, policy)
-    ).items():
-        reviewed[pair] |= days
+    new = [one for one in found if one.patient_key not in shared]
+    since = _earliest(
+        [((patient, record.prescriber), record.filled_on) for patient, record, _ in supplied]
+        + [((one.patient_key, number), one.reviewed_on) for one in new for number in one.numbers]
+    )
+    stored = await reviews.since(tx, _reviews_count_from(supplied, policy))
+    reviewed = _by_pair((one.patient_key, one) for one in (*new, *stored))
     before = await treatments.of_pairs(tx, since)
     return Counted(before, _courses(before, supplied, reviewed, policy), marks)
 
@@ -176,10 +160,16 @@ async def write_changed(tx: Transaction, changed: Mapping[RecordKey, PatientReco
 
 def _first_days(records: Iterable[PatientRecord]) -> dict[str, str]:
     """Return the first date written of each patient key."""
-    days: dict[str, str] = {}
-    for record in records:
-        days[record.patient_key] = min(days.get(record.patient_key, record.written_on), record.written_on)
-    return days
+    return _earliest((record.patient_key, record.written_on) for record in records)
+
+
+def _earliest(days: Iterable[tuple[K, str]]) -> dict[K, str]:
+    """Return the first day of each key."""
+    first: dict[K, str] = {}
+    for key, day in days:
+        if day < first.setdefault(key, day):
+            first[key] = day
+    return first
 
 
 async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -> Counted:
@@ -200,7 +190,9 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
     owned = ((patient, one) for one in records if (patient := whose.owner_of(one)) is not None)
     supplied = await _supplied(tx, owned)
     counted = [one for one in supplied if one[1].filled_on >= begins.get((one[0], one[1].prescriber), days[one[0]])]
-    after = _courses((), counted, await _reviewed(tx, whose, counted, policy), policy)
+    found = await reviews.since(tx, whose.by_key(_reviews_count_from(counted, policy)))
+    reviewed = _by_pair((patient, review) for review in found for patient in whose.reviewed_patients(review))
+    after = _courses((), counted, reviewed, policy)
     after += [one for one in before if one.ends_on < days[one.patient_id]]
     return Counted(before, after, alerts_since=days, alerts=_crossings(supplied, days, policy))
 
@@ -208,7 +200,7 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
 async def _supplied(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[Supplied]:
     """Return the records that raise duties, with their scheduled drugs."""
     having_duty = [one for one in records if one[1].has_duty]
-    products = {record.product_id: record.products for _, record in having_duty}
+    products = {product: product.split() for product in {record.product_id for _, record in having_duty}}
     drugs = await by_ndc(tx, {ndc for ndcs in products.values() for ndc in ndcs}) or {}
     scheduled = {product: _scheduled(ndcs, drugs) for product, ndcs in products.items()}
     return [(patient, record, found) for patient, record in having_duty if (found := scheduled[record.product_id])]
@@ -236,14 +228,10 @@ def _courses(
     ]
 
 
-async def _reviewed(tx: Transaction, whose: PatientLookup, supplied: Iterable[Supplied], policy: Policy) -> Reviewed:
-    """Return the reviews that may count for these records."""
-    since: dict[str, str] = {}
-    for patient, record, _ in supplied:
-        day = min(plus(record.written_on, -policy.review_window_days), record.filled_on)
-        since[patient] = min(since.get(patient, day), day)
-    found = await reviews.since(tx, whose.by_key(since)) if since else ()
-    return _by_pair((patient, review) for review in found for patient in whose.reviewed_patients(review))
+def _reviews_count_from(supplied: Iterable[Supplied], policy: Policy) -> dict[str, str]:
+    """Return for each patient the first day on which a review may count for these records."""
+    window = -policy.review_window_days
+    return _earliest([(patient, plus(record.written_on, window)) for patient, record, _ in supplied])
 
 
 def _by_pair(found: Iterable[tuple[str, Review]]) -> Reviewed:

@@ -65,14 +65,12 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     """
     tx, today, policy = context.tx, context.today, context.policy
     days = await sweep_runs.days_since_last_run(tx, "review_due", today)
-    counts: dict[str, ReviewCounts] = {}
-    async for page in treatments.due(
+    counts = await treatments.due(
         tx,
         today=today,
         to_on=today + _DAY * max(policy.review_reminder_days, default=0),
         reminded_on=sorted({due_on for day in days for due_on in reminded_on(day, policy)}),
-    ):
-        counts |= page
+    )
     if not counts:
         return
     async for prescribers in reviews.prescribers(tx):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from datetime import date, timedelta
 from functools import lru_cache
-from itertools import filterfalse
+from operator import attrgetter
 from typing import Final
 
 from handlers.policy import Policy
@@ -20,6 +20,7 @@ SCHEDULES: Final = frozenset({"II", "III", "IV", "V"})
 
 DAY: Final = timedelta(days=1)
 _DAY_CHARS = len("YYYY-MM-DD")
+_BEGINNING = attrgetter("began_on", "prescribed_on")
 _OVERDUE_DAYS_MAX = 3660
 
 
@@ -59,26 +60,28 @@ def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Pol
 def join(courses: Iterable[Treatment]) -> list[Treatment]:
     """Join the courses of one patient and prescriber where one begins before the other has ended (rule 54)."""
     joined: list[Treatment] = []
-    for course in sorted(courses, key=_beginning):
-        last = joined[-1] if joined else None
-        if last is None or course.began_on > last.ends_on:
-            joined.append(course)
+    for course in sorted(courses, key=_BEGINNING):
+        if joined and course.began_on <= joined[-1].ends_on:
+            joined[-1] = _continued(joined[-1], course)
         else:
-            joined[-1] = Treatment(
-                last.patient_id,
-                last.prescriber,
-                last.began_on,
-                last.prescribed_on,
-                max(last.last_filled_on, course.last_filled_on),
-                max(last.supply_ends_on, course.supply_ends_on),
-                max(last.ends_on, course.ends_on),
-                last.records + course.records,
-                last.is_schedule_v_only & course.is_schedule_v_only,
-                max(last.reviewed_on or "", course.reviewed_on or "") or None,
-                None,
-                _union(last.missed, course.missed),
-            )
+            joined.append(course)
     return joined
+
+
+def _continued(first: Treatment, second: Treatment) -> Treatment:
+    """Return two courses as one. The first does not begin later than the second."""
+    longer = first if first.supply_ends_on > second.supply_ends_on else second
+    return Treatment(
+        *first[:4],
+        max(first.last_filled_on, second.last_filled_on),
+        longer.supply_ends_on,
+        longer.ends_on,
+        first.records + second.records,
+        first.is_schedule_v_only & second.is_schedule_v_only,
+        max(first.reviewed_on or "", second.reviewed_on) if second.reviewed_on else first.reviewed_on,
+        None,
+        _union(first.missed, second.missed),
+    )
 
 
 def _union(days: str, more: str) -> str:
@@ -88,10 +91,6 @@ def _union(days: str, more: str) -> str:
     return " ".join(sorted({*days.split(), *more.split()}))
 
 
-def _beginning(course: Treatment) -> tuple[str, str]:
-    return course.began_on, course.prescribed_on
-
-
 def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy) -> Treatment:
     """Return the course with its last review, the day when the next one is due, and what was missed (rules 51-53, 55).
 
@@ -99,20 +98,23 @@ def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy
     ends before the first reminder, has no next review.
     """
     last, missed = course.reviewed_on, course.missed
-    if reviewed_on:
-        last = max([last or "", *(day for day in reviewed_on if day <= course.ends_on)])
+    for day in reviewed_on:
+        if (last or "") < day <= course.ends_on:
+            last = day
         # A review is in time on the date written and in the days before it, one by default (rule 51).
-        in_time = {plus(day, later) for day in reviewed_on for later in range(policy.review_window_days + 1)}
-        missed = " ".join(filterfalse(in_time.__contains__, missed.split()))
+        for later in range(policy.review_window_days + 1):
+            if (in_time := plus(day, later)) in missed:
+                missed = f" {missed}".replace(f" {in_time}", "").lstrip()
     if last and last < min(plus(course.prescribed_on, -policy.review_window_days), course.began_on):
         last = None
     due: str | None = None
     if is_continuous(course) or is_prolonged(course, policy):
         days = policy.review_days_schedule_v if course.is_schedule_v_only else policy.review_days
         due = plus(last or course.began_on, days)
-        if plus(due, -max(policy.review_reminder_days, default=0)) > course.ends_on:
+        if plus(due, -max(policy.review_reminder_days or (0,))) > course.ends_on:
             due = None
-    return Treatment(*course[:-3], last or None, due, missed)
+    found = last, due, missed
+    return course if course[-3:] == found else Treatment._make(course[:-3] + found)
 
 
 def is_continuous(course: Treatment) -> bool:

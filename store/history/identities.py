@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from store.contract import Transaction
@@ -21,9 +21,13 @@ class Identity(NamedTuple):
     patient_key: str
 
 
-async def add(tx: Transaction, found: Iterable[tuple[Identity, str]]) -> None:
-    """Store written forms with the sound of their names. Those that exist stay as they are."""
-    await tx.insert_all("identities.add", [(*identity, sounds) for identity, sounds in found])
+IdentityRow = tuple[str, int, str, str, str, str, str, str]
+"""The values of an ``Identity``, and the sound of its names."""
+
+
+async def add(tx: Transaction, found: Sequence[IdentityRow]) -> None:
+    """Store written forms. Those that exist stay as they are."""
+    await tx.insert_all("identities.add", found)
 
 
 async def candidates(

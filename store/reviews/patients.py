@@ -29,7 +29,7 @@ async def patient_of(tx: Transaction, key: str) -> str:
 
 async def merged_or_told_apart(tx: Transaction, keys: Iterable[str]) -> set[str]:
     """Return the keys that were merged or told apart. Only for these, the patient must be looked up."""
-    return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=json.dumps(sorted(set(keys))))}
+    return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=json.dumps(list(keys)))}
 
 
 async def keys_of(tx: Transaction, patients: Iterable[str]) -> Mapping[str, Sequence[str]]:

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
-from types import MappingProxyType
+from functools import lru_cache
 from typing import NamedTuple
 
 from store.contract import Transaction
-from store.paging import Key, paged
 
 RecordKey = tuple[str, str, str, int, str, int]
-_BY_PRESCRIBER: Key = MappingProxyType({"after": ("prescriber", "")})
 
 
+@lru_cache(maxsize=1024)
 def month_of(day: str) -> int:
     """Return the month of a day as a number: 2026-12-17 is 202612. No day is 0."""
     return int(day[:4] + day[5:7]) if day else 0
@@ -86,7 +85,7 @@ class Mark(NamedTuple):
 async def add_records(tx: Transaction, records: Sequence[PatientRecord]) -> bool:
     """Store new records; return False if some of them existed already, because a process died after it stored them."""
     await tx.insert_all("treatments.add_month", [(month,) for month in sorted({one.month for one in records})])
-    return await tx.insert_all("treatments.add_record", sorted(records)) == len(records)
+    return await tx.insert_all("treatments.add_record", [one[:] for one in records]) == len(records)
 
 
 async def drop_records(tx: Transaction, records: Iterable[PatientRecord]) -> None:
@@ -169,21 +168,21 @@ async def of_patients(tx: Transaction, patients: Iterable[str]) -> list[Treatmen
 
 async def of_pairs(tx: Transaction, since: Mapping[tuple[str, str], str]) -> list[Treatment]:
     """Return the treatments of pairs of patient and prescriber that ended on a day or later. Each pair has its own day."""
-    pairs = json.dumps([(*pair, day) for pair, day in sorted(since.items())])
+    pairs = json.dumps([(*pair, day) for pair, day in since.items()])
     return [Treatment._make(row) for row in await tx.rows("treatments.of_pairs", pairs=pairs)]
 
 
-async def replace(tx: Transaction, before: Iterable[Treatment], after: Iterable[Treatment]) -> None:
+async def replace(tx: Transaction, before: Collection[Treatment], after: Collection[Treatment]) -> None:
     """Replace treatments and their missed reviews by others. Write only the differences."""
-    old, new = set(before), set(after)
-    gone = {one[:3] for one in old} - {one[:3] for one in new}
-    await tx.insert_all("treatments.drop_treatment", sorted(gone))
-    await tx.insert_all("treatments.put_treatment", sorted(new - old))
-    was_missed, is_missed = _missed(old), _missed(new)
+    gone = {one[:3]: one for one in before}
+    changed = [one[:] for one in after if gone.pop(one[:3], None) != one]  # The drivers read plain tuples faster.
+    await tx.insert_all("treatments.drop_treatment", list(gone))
+    await tx.insert_all("treatments.put_treatment", changed)
+    was_missed, is_missed = _missed(before), _missed(after)
     dropped: list[tuple[str, str, str]] = []
     added: list[tuple[str, str, str]] = []
-    for pair in was_missed.keys() | is_missed.keys():
-        was, now = was_missed.get(pair, ""), is_missed.get(pair, "")
+    for pair, now in (dict.fromkeys(was_missed, "") | is_missed).items():
+        was = was_missed.get(pair, "")
         if now.startswith(was):  # Mostly a day is appended. Then the length of the course does not matter.
             added += [(day, *pair) for day in now[len(was) :].split()]
         else:
@@ -226,36 +225,23 @@ class ReviewCounts:
         return ReviewCounts(self.due + other.due, self.overdue + other.overdue, self.has_turn or other.has_turn)
 
 
-async def due(
-    tx: Transaction,
-    *,
-    today: date,
-    to_on: date,
-    reminded_on: Sequence[date],
-    page: int = 1000,
-) -> AsyncIterator[Mapping[str, ReviewCounts]]:
-    """Yield the reviews that each prescriber must still do, page by page (rule 55).
+async def due(tx: Transaction, *, today: date, to_on: date, reminded_on: Sequence[date]) -> Mapping[str, ReviewCounts]:
+    """Return the reviews that each prescriber must still do (rule 55).
 
     Reviews of running treatments count if they are due by ``to_on``. A reminder is due if the due date is in ``reminded_on``.
     """
-    pages = paged(
-        tx, "treatments.due", page=page, after=_BY_PRESCRIBER, today=today.isoformat(), to_on=to_on.isoformat(),
-        reminded=json.dumps([day.isoformat() for day in reminded_on]),
-    )  # fmt: skip
-    async for rows in pages:
-        yield {
-            row["prescriber"]: ReviewCounts(row["standing"] - row["overdue"], row["overdue"], row["turns"] > 0)
-            for row in rows
-        }
+    reminded = json.dumps([day.isoformat() for day in reminded_on])
+    rows = await tx.rows("treatments.due", today=today.isoformat(), to_on=to_on.isoformat(), reminded=reminded)
+    return {
+        prescriber: ReviewCounts(standing - overdue, overdue, turns > 0)
+        for prescriber, standing, overdue, turns in rows
+    }
 
 
-async def missed_counts(
-    tx: Transaction, *, from_on: date, to_on: date, page: int = 1000
-) -> AsyncIterator[Mapping[str, int]]:
-    """Yield how many prescriptions each prescriber wrote without a review in time between two days, page by page (rule 51)."""
-    span = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    async for rows in paged(tx, "treatments.missed_counts", page=page, after=_BY_PRESCRIBER, **span):
-        yield {row["prescriber"]: row["missed"] for row in rows}
+async def missed_counts(tx: Transaction, *, from_on: date, to_on: date) -> Mapping[str, int]:
+    """Return how many prescriptions each prescriber wrote without a review in time between two days (rule 51)."""
+    rows = await tx.rows("treatments.missed_counts", from_on=from_on.isoformat(), to_on=to_on.isoformat())
+    return {row["prescriber"]: row["missed"] for row in rows}
 
 
 async def counts(tx: Transaction) -> Mapping[str, int]:

@@ -1,6 +1,13 @@
--- name: reviews_due
--- Rule 55: The reviews that a prescriber must do by a day, the earliest first. The index of running treatments begins with their last
--- day. So each last day is one index search, and the treatments of other prescribers are not read.
+-- name: reviews_due sqlite
+-- Rule 55: The reviews that a prescriber must do by a day, the earliest first.
+SELECT due_on || ' ' || began_on || ' ' || patient_id AS mark, patient_id, due_on, reviewed_on, last_filled_on
+FROM treatments INDEXED BY treatments_by_prescriber
+WHERE prescriber = :owner AND prescriber <> '' AND ends_on >= :today AND due_on <= :due_to
+    AND mark > :after AND :only IN ('', patient_id)
+ORDER BY mark LIMIT :most
+
+-- name: reviews_due postgres
+-- The index of running treatments begins with their last day. So each last day is one index search.
 WITH RECURSIVE days(day) AS (
     SELECT min(ends_on) FROM treatments WHERE due_on IS NOT NULL AND ends_on >= :today
     UNION ALL

@@ -47,9 +47,9 @@ VALUES (:act, :patient_key, :from_patient_id, :to_patient_id, :decided_by, :reas
 
 -- name: not_alone sqlite
 -- Those of these keys that were merged or told apart.
-SELECT patient_key FROM patients_told_apart WHERE patient_key IN (SELECT value FROM json_each(:keys))
-UNION SELECT patient_key FROM patient_aliases WHERE patient_key IN (SELECT value FROM json_each(:keys))
-UNION SELECT patient_id FROM patient_aliases WHERE patient_id IN (SELECT value FROM json_each(:keys))
+SELECT value AS patient_key FROM json_each(:keys)
+WHERE value IN (SELECT patient_key FROM patients_told_apart) OR value IN (SELECT patient_key FROM patient_aliases)
+    OR value IN (SELECT patient_id FROM patient_aliases)
 
 -- name: not_alone postgres
 WITH asked AS MATERIALIZED (SELECT value FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value))

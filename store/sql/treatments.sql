@@ -124,24 +124,25 @@ WHERE written_on = :written_on AND NOT EXISTS (
 
 -- name: due sqlite
 -- Rule 55: the reviews of each prescriber that are due up to a day, overdue, and reminded of today.
+-- One pass through the table is faster than the index by prescriber. With length(), SQLite does not choose that index.
 SELECT prescriber, count(*) AS standing, sum(due_on < :today) AS overdue,
     sum(due_on IN (SELECT value FROM json_each(:reminded))) AS turns
 FROM treatments
-WHERE due_on IS NOT NULL AND prescriber > :after AND due_on <= :to_on AND ends_on >= :today
-GROUP BY prescriber ORDER BY prescriber LIMIT :most
+WHERE due_on IS NOT NULL AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
+GROUP BY prescriber
 
 -- name: due postgres
 SELECT prescriber, count(*) AS standing, count(*) FILTER (WHERE due_on < :today) AS overdue,
     count(*) FILTER (WHERE due_on IN (SELECT jsonb_array_elements_text(CAST(:reminded AS jsonb)))) AS turns
 FROM treatments
-WHERE due_on IS NOT NULL AND prescriber > :after AND due_on <= :to_on AND ends_on >= :today
-GROUP BY prescriber ORDER BY prescriber LIMIT :most
+WHERE due_on IS NOT NULL AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
+GROUP BY prescriber
 
 -- name: missed_counts
--- Rule 51: how many prescriptions each prescriber wrote without a review in time, between two days, a page at a time.
+-- Rule 51: how many prescriptions each prescriber wrote without a review in time, between two days.
 SELECT prescriber, count(*) AS missed FROM missed_reviews
-WHERE written_on >= :from_on AND written_on <= :to_on AND prescriber > :after
-GROUP BY prescriber ORDER BY prescriber LIMIT :most
+WHERE written_on >= :from_on AND written_on <= :to_on AND prescriber <> ''
+GROUP BY prescriber ORDER BY prescriber
 
 -- name: counts
 -- How many rows each table has.

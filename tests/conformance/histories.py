@@ -13,14 +13,17 @@ from dataclasses import replace
 from pathlib import Path
 from random import Random
 from typing import Any
+from unittest.mock import patch
 
 import structlog
 
+from handlers.reviews import backlog
 from messages.errors import StoreAway
 from store.contract import Store
 from store.reviews import treatments
 from tests.conformance.shared_keys import NAMES, ZIPS, StoreAndModel, key, open_both
 from tests.helpers.databases import Fault, FaultyStore, rows, sqlite_store
+from workers.scheduling import projection
 from workers.scheduling.projection import TreatmentsProjection
 
 _STEPS = 60
@@ -40,6 +43,14 @@ async def compare(store: Store, seed: int) -> int:
     Raises:
         AssertionError: names the seed and the rows that differ.
     """
+    if seed % 2:
+        return await _live(store, seed)
+    # Small limits divide a few records as a large backlog is divided.
+    with patch.multiple(projection, _PAGE_RECORDS=1, _BACKLOG_MAX=5), patch.multiple(backlog, _SLICE_MIN=2):
+        return await _live(store, seed)
+
+
+async def _live(store: Store, seed: int) -> int:
     chance, both = Random(seed), await open_both(store)
     numbers: dict[str, int] = {"treatment_gap_days": chance.choice((2, 10, 30)), "alert_daily_mme": 0}
     if chance.random() < 0.5:  # With alerts, new records are counted in another way.

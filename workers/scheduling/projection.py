@@ -14,16 +14,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from functools import partial
-from operator import attrgetter
 from typing import NamedTuple
 
 from handlers.context import Programme
 from handlers.history.duplicates import compare_new, write_comparison
+from handlers.reviews.backlog import Backlog
 from handlers.reviews.projection import (
     count_marked,
     count_new,
-    identities_in,
-    new_and_changed,
     numbers_of,
     write,
     write_changed,
@@ -32,17 +30,15 @@ from handlers.reviews.projection import (
 from store.contract import Conflict, Store, Transaction
 from store.history import identities
 from store.reviews import projection_progress, treatments
-from store.reviews.projection_progress import Horizon, Page, Progress
+from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord
 
-_PAGE_RECORDS = 10_000
-"""Read at once, in whole messages. This limits memory. Fewer records would touch more pages for each."""
-_SLICE_RECORDS = 500  # New records in one transaction. On SQLite, histories wait for it.
+_PAGE_RECORDS = 2000  # Read at once, in whole messages.
+_BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limits memory.
 _PATIENTS = 200  # Marked patients that are counted at once.
-_MARKS = 2000  # Patients that are marked in one transaction, and written forms of persons.
+_MARKS = 2000  # Patients that are marked in one transaction.
 _PAUSE_FACTOR = 9  # While messages arrive, the search for duplicates gets a tenth of the time. Nobody waits for it.
-_PATIENT = attrgetter("patient_key")
 
 
 class _State(NamedTuple):
@@ -148,41 +144,38 @@ class TreatmentsProjection:
                 raise Conflict("Another process updates the treatments.")
             await unit(tx)
 
+        if not await self._holds_lease():  # This renews it. A large backlog may take longer than one lease.
+            raise Conflict("Another process has the lease.")
         await self.store.write(guarded)
         self._turn += 1
 
     async def _read_on(self, after: int, *, is_rebuild: bool) -> None:
-        page = await self.store.read(
-            lambda tx: projection_progress.page(tx, after=after, upto=self._safe_seq, most=_PAGE_RECORDS)
-        )
-        await self._apply(page, is_rebuild=is_rebuild)
-        await self._write(lambda tx: projection_progress.pass_to(tx, page.upto, late=page.late))
+        backlog = await self._read(after, self._safe_seq)
+        await self._apply(backlog, is_rebuild=is_rebuild)
+        await self._write(lambda tx: projection_progress.pass_to(tx, backlog.upto, late=backlog.late))
 
     async def _read_late(self, seq: int) -> None:
-        page = await self.store.read(
-            lambda tx: projection_progress.page(tx, after=seq - 1, upto=seq, most=_PAGE_RECORDS)
-        )
-        await self._apply(page, is_rebuild=False)
+        await self._apply(await self._read(seq - 1, seq), is_rebuild=False)
         await self._write(lambda tx: projection_progress.forget_late(tx, seq))
 
-    async def _apply(self, page: Page, *, is_rebuild: bool) -> None:
+    async def _read(self, after: int, upto: int) -> Backlog:
+        backlog = Backlog(after)
+        while backlog.upto < upto and len(backlog) < _BACKLOG_MAX:
+            next_page = partial(projection_progress.page, after=backlog.upto, upto=upto, most=_PAGE_RECORDS)
+            backlog.add(await self.store.read(next_page))
+        return backlog
+
+    async def _apply(self, backlog: Backlog, *, is_rebuild: bool) -> None:
         """Apply what was read. A rebuild only stores the records. Their patients are counted when all records are there."""
-        new, changed = new_and_changed(page.records)
-        written = identities_in(page.records)
-        for start in range(0, len(written), _MARKS):
-            await self._write(partial(identities.add, found=written[start : start + _MARKS]))
-        new.sort(key=_PATIENT)  # Then each transaction touches one part of the tables, and fewer pages.
-        found = () if is_rebuild else sorted(page.reviews, key=_PATIENT)
-        for start in range(0, max(len(new), len(found)), _SLICE_RECORDS):
-            part = slice(start, start + _SLICE_RECORDS)
+        for written in backlog.identities():
+            await self._write(partial(identities.add, found=written))
+        for records, found in backlog.new():
             if is_rebuild:
-                await self._write(partial(_store, records=new[part]))
+                await self._write(partial(_store, records=records))
             else:
-                await self._add(new[part], found[part])
-        keys = sorted(changed)
-        for start in range(0, len(keys), _SLICE_RECORDS):
-            some = {key: changed[key] for key in keys[start : start + _SLICE_RECORDS]}
-            await self._write(partial(write_changed, changed=some))
+                await self._add(records, found)
+        for changed in backlog.changed():
+            await self._write(partial(write_changed, changed=changed))
 
     async def _add(self, records: Sequence[PatientRecord], found: Sequence[Review]) -> None:
         counted = await self.store.read(lambda tx: count_new(tx, records, found, self.programme.policy))

@@ -12,6 +12,7 @@ import pytest
 
 from handlers.context import Programme
 from handlers.policy import Policy
+from handlers.reviews import backlog
 from handlers.reviews.patient_identity import Person, patient_key
 from handlers.secrets import Vault
 from messages.errors import StoreAway
@@ -251,8 +252,9 @@ async def test_a_store_that_goes_away_loses_nothing(pharmacy: Store) -> None:
 
 async def test_any_size_of_page_makes_the_same(pharmacy: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """Pages of one message, slices of two rows, one patient at once: the same rows as in one go."""
-    for name, size in (("_PAGE_RECORDS", 1), ("_SLICE_RECORDS", 2), ("_PATIENTS", 1), ("_MARKS", 1)):
+    for name, size in (("_PAGE_RECORDS", 1), ("_BACKLOG_MAX", 5), ("_PATIENTS", 1), ("_MARKS", 1)):
         monkeypatch.setattr(module, name, size)
+    monkeypatch.setattr(backlog, "_SLICE_MIN", 2)
     names = ("ROBIN", "KIM", "SAM", "BO")
     await bring(pharmacy, *(record(f"{n}", patient={"first_name": names[n % 4]}) for n in range(13)))
     await project(projection(pharmacy))

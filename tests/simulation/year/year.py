@@ -132,14 +132,7 @@ class Year:
 
     async def missed(self) -> Counter[str]:
         """Return the number of missed reviews by prescriber."""
-
-        async def unit(tx: Transaction) -> Counter[str]:
-            found: Counter[str] = Counter()
-            async for page in treatments.missed_counts(tx, from_on=on(-30), to_on=on(DAYS), page=7):
-                found.update(page)
-            return found
-
-        found = await self.store.read(unit)
+        found = await self.store.read(lambda tx: treatments.missed_counts(tx, from_on=on(-30), to_on=on(DAYS)))
         everybody = [f"D{number}" for number in range(self.story.prescribers)]
         names = {"-".join(filter(None, number_of(name))): name for name in everybody}
         return Counter({names[number]: count for number, count in found.items()})
