@@ -42,7 +42,7 @@ class Strike:
         if point == self.point:
             self.countdown -= 1
             if self.countdown == 0:
-                os.kill(os.getpid(), self.signal)
+                signal.raise_signal(self.signal)  # After os.kill, this thread could still commit before it stops.
 
 
 def ordered(text: str) -> Strike:
