@@ -136,7 +136,7 @@ class TreatmentsProjection:
         """Write what was counted.
 
         Raises:
-            Conflict: another process has written since we began to read. Our results may be old.
+            Conflict: another process has the lease, or has written since we began to read. Our results may be old.
         """
 
         async def guarded(tx: Transaction) -> None:

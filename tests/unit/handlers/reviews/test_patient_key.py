@@ -129,3 +129,11 @@ def test_a_key_needs_the_secret_of_its_store() -> None:
     with_secret = patient_key(ROBIN), part_of("k", "06103")
     use_secret("cd" * 32)
     assert len({without, with_secret, (patient_key(ROBIN), part_of("k", "06103"))}) == 3
+
+
+def test_keys_never_change() -> None:
+    """Stores contain these keys. Another result would split every patient in two."""
+    person = Person("O'Brien Jr.", "ROBIN", "1980-01-01", "F", "06103")
+    assert patient_key(person) == "0f01f692626afbb1c7cfea08716fdcf6"
+    use_secret("ab" * 32)
+    assert patient_key(person) == "63bd38436adf81ddc564a6bf78346de7"
