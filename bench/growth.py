@@ -6,7 +6,9 @@ import json
 import os
 import statistics
 import time
+from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
@@ -29,12 +31,13 @@ from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database, postgres_server
 from workers.bootstrap import processor_of
 from workers.consuming.attempt import Attempt
-from workers.factory import now, open_store
+from workers.factory import now, open_store, use_patient_secret
 from workers.runtime.process import tune_interpreter
 from workers.settings import load_settings
 
 _SIZES = (200_000, 1_000_000, 10_000_000, 20_000_000, 30_000_000)
 _SQLITE_FILLS_MAX = 10_000_000
+_COMPARED_FILLS = 10_000_000
 _FILE_RECORDS, _FILES = 5_000, 10
 _POSTGRES = (
     "shared_buffers = '4GB'",
@@ -51,9 +54,7 @@ async def growth(stage: Stage, size: Size) -> list[Row]:
     """Print all figures for each size of both stores, and draw them."""
     tune_interpreter()  # as each process of the product does
     sizes = [fills for fills in _SIZES if fills <= size.growth_rows]
-    file = await stage.fresh_store()
-    results = {"SQLite": await _grow(stage, str(file), [one for one in sizes if one <= _SQLITE_FILLS_MAX], size)}
-    file.unlink()
+    results = {"SQLite": await _grow(stage, None, [one for one in sizes if one <= _SQLITE_FILLS_MAX], size)}
     with postgres_server(print) as server:
         if server.node is not None:
             async with open_store(load_settings(store=server.url)) as store:
@@ -61,33 +62,74 @@ async def growth(stage: Stage, size: Size) -> list[Row]:
                     await change(store, f"ALTER SYSTEM SET {setting}")
             server.node.stop()
             server.node.start()
-        async with own_database(server.url, f"bench_growth_{os.getpid()}") as url:
-            results["PostgreSQL"] = await _grow(stage, f"{url}?statement_timeout=0", sizes, size)
+        results["PostgreSQL"] = await _grow(stage, server.url, sizes, size)
     _PICTURE.parent.mkdir(exist_ok=True)
     _PICTURE.write_text(draw(results))
     return [("the curves are in", str(_PICTURE), "")]
 
 
-async def _grow(stage: Stage, where: str, sizes: list[int], size: Size) -> Results:
+@asynccontextmanager
+async def _site(stage: Stage, server: str | None, name: str) -> AsyncIterator[Site]:
+    """Provide a new store on this PostgreSQL server, or else on SQLite. Delete it at the end."""
+    async with AsyncExitStack() as stack:
+        if server:
+            url = await stack.enter_async_context(own_database(server, f"bench_{name}_{os.getpid()}"))
+            where = f"{url}?statement_timeout=0"
+        else:
+            where = str(await stage.fresh_store())
+            stack.callback(os.unlink, where)
+        yield await stack.enter_async_context(new_site(stage, where))
+
+
+async def _grow(stage: Stage, server: str | None, sizes: list[int], size: Size) -> Results:
     results = {}
-    async with new_site(stage, where) as site:
+    async with _site(stage, server, "growth") as site:
         for fills in sizes:
-            await site.grow(fills // state.FILLS_PER_PERSON)
-            for statement in (
-                ("VACUUM ANALYZE", "CHECKPOINT") if is_postgres(where) else ("PRAGMA wal_checkpoint(TRUNCATE)",)
-            ):
-                await change(site.store, statement)
-            print(f"{'PostgreSQL' if is_postgres(where) else 'SQLite'}, {fills:,} fills", flush=True)
+            await _load(site, fills)
+            print(f"{'PostgreSQL' if server else 'SQLite'}, {fills:,} fills", flush=True)
             results[fills] = await _measure(site, size)
             for name, value in results[fills].items():
                 print(f"  {name:<50} {value:>10,.1f}", flush=True)
+            if fills == min(sizes[-1], _COMPARED_FILLS):
+                await _compare(site, server, size.rounds)
         await _print_plans(site)
     return results
 
 
-async def _measure(site: Site, size: Size) -> dict[str, float]:
-    await _store_files(site, await _store_reviews(site))  # The first files warm up the store.
+async def _load(site: Site, fills: int) -> None:
+    """Fill the store, and warm it up with some files."""
+    await site.grow(fills // state.FILLS_PER_PERSON)
+    for statement in (
+        ("VACUUM ANALYZE", "CHECKPOINT") if is_postgres(site.where) else ("PRAGMA wal_checkpoint(TRUNCATE)",)
+    ):
+        await change(site.store, statement)
+    await _store_files(site, await _store_reviews(site))
     await site.project()
+
+
+async def _compare(large: Site, server: str | None, rounds: int) -> None:
+    """Print the projection's rate in a new small store and in the large one.
+
+    One runs directly after the other, because the speed of a machine changes within minutes.
+    """
+    print(f"  projection, records per CPU second: {_SIZES[0]:,} fills, this store, ratio")
+    found, line = [], "    {:<8} {:>8,.0f} {:>8,.0f} {:>6.2f}"
+    async with AsyncExitStack() as stack:
+        smalls = []
+        for number in range(rounds):  # All are loaded first, because that ends with a checkpoint of the whole server.
+            smalls.append(await stack.enter_async_context(_site(large.stage, server, f"small_{number}")))
+            await _load(smalls[-1], _SIZES[0])
+        for number, small in enumerate(smalls, 1):
+            for site in (small, large):
+                await use_patient_secret(site.store)
+                await _store_files(site, await _store_reviews(site))
+            rates = [_FILES * _FILE_RECORDS / await _project(site) for site in (small, large)]
+            found.append((*rates, rates[1] / rates[0]))
+            print(line.format(f"round {number}", *found[-1]), flush=True)
+    print(line.format("median", *map(statistics.median, zip(*found, strict=True))), flush=True)
+
+
+async def _measure(site: Site, size: Size) -> dict[str, float]:
     found = {"records stored a second": await _store_files(site, await _store_reviews(site))}
     found["projection, records per CPU second"] = _FILES * _FILE_RECORDS / await _project(site)
     found["projection without a backlog"] = await _without_backlog(site)
@@ -113,9 +155,13 @@ async def _measure(site: Site, size: Size) -> dict[str, float]:
 
 async def _project(site: Site) -> float:
     """Run the projection. Return its processor time in seconds."""
-    begun = _cpu_seconds()
+    await use_patient_secret(site.store)  # Each store has its own.
+    begun, server_begun = time.process_time(), _server_seconds()
     await site.project()
-    return _cpu_seconds() - begun
+    own, server = time.process_time() - begun, _server_seconds() - server_begun
+    if is_postgres(site.where) and not server:
+        print("  The next rate is too high: the processor time of this server cannot be read.")
+    return own + server
 
 
 async def _without_backlog(site: Site) -> float:
@@ -160,19 +206,20 @@ async def _store_files(site: Site, files: dict[int, bytes]) -> float:
     return len(files) * _FILE_RECORDS / seconds
 
 
-def _cpu_seconds() -> float:
-    """Return the processor time of this process and of the PostgreSQL server that it started."""
+def _server_seconds() -> float:
+    """Return the processor time of the PostgreSQL server that this process started."""
     parents, ticks = {os.getpid()}, 0
-    for stat in sorted(Path("/proc").glob("[0-9]*/stat"), key=lambda path: int(path.parent.name)):
+    pids = sorted(int(path.name) for path in Path("/proc").glob("[0-9]*"))
+    for pid in sorted(pids, key=lambda pid: pid < os.getpid()):  # Parents come first, also if the numbers began again.
         try:
-            name, _, rest = stat.read_text().rpartition(")")
+            name, _, rest = Path(f"/proc/{pid}/stat").read_text().rpartition(")")
         except OSError:
             continue
         fields = rest.split()
         if int(fields[1]) in parents:
-            parents.add(int(stat.parent.name))
+            parents.add(pid)
             ticks += sum(map(int, fields[11:15])) if name.endswith("(postgres") else 0  # with children that have ended
-    return time.process_time() + ticks / os.sysconf("SC_CLK_TCK")
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def _questions() -> dict[str, dict[str, Value]]:

@@ -54,9 +54,9 @@ async def mails(stage: Stage, size: Size) -> list[Row]:
             while (sent := _sent(reader))[0] < size.mails:
                 if relay.poll() is not None:
                     raise Misconfigured("The relay has ended.")
-                before = before if before[0] else (sent[0], cpu_seconds(relay))
+                before = before if before[0] else (sent[0], cpu_seconds(relay.pid))
                 await asyncio.sleep(0.2)
-            each = (cpu_seconds(relay) - before[1]) / (size.mails - before[0]) * 1e6
+            each = (cpu_seconds(relay.pid) - before[1]) / (size.mails - before[0]) * 1e6
         _, first, last = sent
     server.close()
     seconds = (as_moment(last) - as_moment(first)).total_seconds()

@@ -1,7 +1,7 @@
 """The engine for large sites: PostgreSQL, with the driver asyncpg.
 
 Several workers write at the same time. Keys are unique in the database, and a transaction that loses a race runs again. Many rows
-are inserted with COPY through a staging table. Measured: this is the fastest way from about a thousand rows on.
+are inserted with COPY. A statement with ON CONFLICT needs a staging table for that.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import asyncpg
 
 from messages.errors import Misconfigured, StoreAway
 from store.contract import Conflict, Row, Transaction, Value
-from store.statements import migrations, script_parts, statements
+from store.statements import INSERT, migrations, script_parts, statements
 
 if TYPE_CHECKING:
     from store.statements import Statement
@@ -128,6 +128,9 @@ class PostgresTransaction(Transaction):
             inserted = 0
             for row in rows:
                 inserted += _changed_rows(await self._connection.execute(found.sql, *row))
+        elif INSERT.fullmatch(found.sql):
+            await self._connection.copy_records_to_table(found.table, records=rows, columns=list(found.columns))
+            inserted = len(rows)
         else:
             inserted = await self._insert_through_staging(found, found.table, rows)
         self.writes += inserted > 0
@@ -136,12 +139,12 @@ class PostgresTransaction(Transaction):
     async def _insert_through_staging(self, found: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
         staging = f"staging_{table}"
         await self._connection.execute(
-            f"CREATE TEMPORARY TABLE IF NOT EXISTS {staging} ON COMMIT DROP AS "  # noqa: S608 - names of our own SQL files
+            f"CREATE TEMPORARY TABLE {staging} AS "  # noqa: S608 - names of our own SQL files
             f"SELECT {', '.join(found.columns)} FROM {table} WITH NO DATA"
         )
         await self._connection.copy_records_to_table(staging, records=rows, columns=list(found.columns))
         inserted = _changed_rows(await self._connection.execute(found.from_staging(staging)))
-        await self._connection.execute(f"TRUNCATE {staging}")
+        await self._connection.execute(f"DROP TABLE {staging}")
         return inserted
 
 
@@ -275,7 +278,8 @@ def _noticing_loss(connection: asyncpg.Connection[Any]) -> asyncpg.Connection[An
 def _session_settings(url: str) -> dict[str, str]:
     """Return our settings, except for those that the address sets itself."""
     given = parse_qs(urlsplit(url).query)
-    ours = {"application_name": f"pmp on {socket.gethostname()}"} | _SESSION_LIMITS
+    # Many index searches look expensive to the server. With jit it would compile them, which takes longer than they do.
+    ours = {"application_name": f"pmp on {socket.gethostname()}", "jit": "off"} | _SESSION_LIMITS
     return {name: value for name, value in ours.items() if name not in given} | {"synchronous_commit": "on"}
 
 

@@ -45,17 +45,17 @@ class Backlog:
         self.late += page.late
         self._new += [(one.patient_key, one) for one in page.reviews]
         for row in page.records:
-            record, (state, revision) = record_in(row), row[-2:]
+            record, (state, revision, known_as) = record_in(row), row[-3:]
             if revision > 1:
                 self._changed[record.key] = record if state == "active" else None
             elif state == "active":
                 self._new.append((record.patient_key, marshal.dumps(record[:])))
-            if state == "active":
+            if state == "active" and known_as != record.patient_key:
                 one = identity_in(row, record.patient_key)
                 self._written.append((one.born_on, marshal.dumps((*one, sounds_of(one.last_name, one.first_name)))))
 
     def identities(self) -> Iterator[list[IdentityRow]]:
-        """Yield the written forms of the patients in active records, for one transaction at a time."""
+        """Yield the written forms of patients that may be new, for one transaction at a time."""
         for some in _slices(self._written):
             yield [marshal.loads(one) for one in some]  # noqa: S302 - packed by ``add``
 

@@ -13,6 +13,7 @@ from typing import Final, Literal, NamedTuple
 from jellyfish import nysiis
 
 from handlers.outcomes import Refuse
+from handlers.reviews.treatments import earliest_days
 from messages.patient import NamedPatient
 from store.contract import Transaction
 from store.reviews import patients, treatments
@@ -197,20 +198,13 @@ class PatientLookup:
 
     def since(self, marked: Mapping[str, str]) -> Mapping[str, str]:
         """Return the first day that was marked for a key of each patient; an empty text if no key was marked."""
-        found: dict[str, str] = {}
-        for one, patient in self._by_id.items():
-            for day in (marked[key] for key in {one, one[:KEY_DIGITS]} if key in marked):
-                found[patient] = min(found.get(patient, day), day)
+        keys = ((patient, key) for one, patient in self._by_id.items() for key in (one, one[:KEY_DIGITS]))
+        found = earliest_days((patient, marked[key]) for patient, key in keys if key in marked)
         return {patient: found.get(patient, "") for patient in self.patients}
 
     def by_key(self, days: Mapping[str, str]) -> Mapping[str, str]:
         """Return the days of patients by key. If patients share a key, it is the first of their days."""
-        found: dict[str, str] = {}
-        for one, patient in self._by_id.items():
-            if patient in days:
-                key = one[:KEY_DIGITS]
-                found[key] = min(found.get(key, days[patient]), days[patient])
-        return found
+        return earliest_days((one[:KEY_DIGITS], days[whose]) for one, whose in self._by_id.items() if whose in days)
 
     def owner_of(self, record: PatientRecord) -> str | None:
         """Return the patient of a record, or None if that patient is not counted now."""

@@ -14,12 +14,11 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
-from typing import TypeVar
 
 from handlers.policy import Policy
 from handlers.reviews.clinical_alerts import Supply, alerts_of, switched_on
 from handlers.reviews.patient_identity import Person, concerned_by, is_animal, patient_key
-from handlers.reviews.treatments import SCHEDULES, course_of, join, plus, with_reviews
+from handlers.reviews.treatments import SCHEDULES, course_of, earliest_days, join, plus, with_reviews
 from store.contract import Row, Transaction
 from store.dispensing.drugs import UNKNOWN, Drug, by_ndc
 from store.history.identities import Identity
@@ -28,7 +27,6 @@ from store.reviews.alerts import Crossing
 from store.reviews.reviews import Review
 from store.reviews.treatments import Mark, PatientRecord, RecordKey, Treatment, month_of
 
-K = TypeVar("K")
 _EXEMPT = "exempt:"
 _FIRST_DAY, _LAST_DAY = date(1900, 1, 1), date(2999, 12, 31)
 """Alerts count other dates as one of these. The days around a date in the year 1 or 9999 may be outside the calendar."""
@@ -129,7 +127,7 @@ async def count_new(
         marks |= dict.fromkeys(reviewed_keys & shared, "")
     supplied = await _supplied(tx, ((one.patient_key, one) for one in records if one.patient_key not in marks))
     new = [one for one in found if one.patient_key not in shared]
-    since = _earliest(
+    since = earliest_days(
         [((patient, record.prescriber), record.filled_on) for patient, record, _ in supplied]
         + [((one.patient_key, number), one.reviewed_on) for one in new for number in one.numbers]
     )
@@ -140,10 +138,16 @@ async def count_new(
 
 
 async def write_new(
-    tx: Transaction, records: Sequence[PatientRecord], found: Iterable[Review], counted: Counted, *, today: date
+    tx: Transaction,
+    records: Sequence[PatientRecord],
+    found: Iterable[Review],
+    counted: Counted,
+    *,
+    today: date,
+    may_exist: bool,
 ) -> None:
     """Store new records, and what was counted with them."""
-    if await treatments.add_records(tx, records):
+    if await treatments.add_records(tx, records, may_exist=may_exist):
         await write(tx, counted, today=today)
     else:  # a process died after it had stored some of them
         await treatments.mark(tx, {*(one.patient_key for one in records), *(one.patient_key for one in found)})
@@ -160,16 +164,7 @@ async def write_changed(tx: Transaction, changed: Mapping[RecordKey, PatientReco
 
 def _first_days(records: Iterable[PatientRecord]) -> dict[str, str]:
     """Return the first date written of each patient key."""
-    return _earliest((record.patient_key, record.written_on) for record in records)
-
-
-def _earliest(days: Iterable[tuple[K, str]]) -> dict[K, str]:
-    """Return the first day of each key."""
-    first: dict[K, str] = {}
-    for key, day in days:
-        if day < first.setdefault(key, day):
-            first[key] = day
-    return first
+    return earliest_days((record.patient_key, record.written_on) for record in records)
 
 
 async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -> Counted:
@@ -231,7 +226,7 @@ def _courses(
 def _reviews_count_from(supplied: Iterable[Supplied], policy: Policy) -> dict[str, str]:
     """Return for each patient the first day on which a review may count for these records."""
     window = -policy.review_window_days
-    return _earliest([(patient, plus(record.written_on, window)) for patient, record, _ in supplied])
+    return earliest_days([(patient, plus(record.written_on, window)) for patient, record, _ in supplied])
 
 
 def _by_pair(found: Iterable[tuple[str, Review]]) -> Reviewed:

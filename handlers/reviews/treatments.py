@@ -10,11 +10,12 @@ from collections.abc import Collection, Iterable
 from datetime import date, timedelta
 from functools import lru_cache
 from operator import attrgetter
-from typing import Final
+from typing import Final, TypeVar
 
 from handlers.policy import Policy
 from store.reviews.treatments import PatientRecord, Treatment
 
+K = TypeVar("K")
 SCHEDULES: Final = frozenset({"II", "III", "IV", "V"})
 """The schedules that raise duties."""
 
@@ -32,6 +33,15 @@ def plus(day: str, days: int) -> str:
     """
     ordinal = date.fromisoformat(day).toordinal() + days
     return date.fromordinal(min(max(ordinal, date.min.toordinal()), date.max.toordinal())).isoformat()
+
+
+def earliest_days(days: Iterable[tuple[K, str]]) -> dict[K, str]:
+    """Return the first day of each key."""
+    first: dict[K, str] = {}
+    for key, day in days:
+        if day < first.setdefault(key, day):
+            first[key] = day
+    return first
 
 
 def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Policy) -> Treatment:

@@ -25,13 +25,14 @@ from store.reviews.treatments import RecordKey
 class Progress:
     """The last message that was read, the policy's numbers, and the last message of a running rebuild.
 
-    ``turn`` counts the writes of all processes.
+    ``turn`` counts the writes of all processes. Records of messages up to ``begun_seq`` may be stored already.
     """
 
     passed_seq: int
     numbers: str
     rebuild_to: int | None
     turn: int
+    begun_seq: int
 
     @property
     def rebuild_percent(self) -> int | None:
@@ -61,7 +62,7 @@ async def progress(tx: Transaction) -> Progress:
     """Return how far the projection has read."""
     row = await tx.row("stream.progress")
     assert row is not None, "the migration makes the row"
-    return Progress(row["passed_seq"], row["numbers"], row["rebuild_to"], row["turn"])
+    return Progress(*row)
 
 
 async def lease(tx: Transaction, *, leased_by: str, now: datetime, leased_until: datetime) -> bool:
@@ -100,6 +101,11 @@ async def versions(tx: Transaction, keys: Iterable[RecordKey]) -> Sequence[Row]:
 async def take_turn(tx: Transaction, turn: int) -> bool:
     """Begin to write. Return False if another process has written since this turn: then what we read before is old."""
     return await tx.run("stream.take_turn", turn=turn) == 1
+
+
+async def begin_to(tx: Transaction, upto: int) -> None:
+    """Store that records of messages up to ``upto`` may exist from now on."""
+    await tx.run("stream.begin_to", upto=upto)
 
 
 async def pass_to(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:

@@ -82,10 +82,11 @@ class Mark(NamedTuple):
     since_on: str
 
 
-async def add_records(tx: Transaction, records: Sequence[PatientRecord]) -> bool:
+async def add_records(tx: Transaction, records: Sequence[PatientRecord], *, may_exist: bool = True) -> bool:
     """Store new records; return False if some of them existed already, because a process died after it stored them."""
+    statement = "treatments.add_record" if may_exist else "treatments.add_new_record"
     await tx.insert_all("treatments.add_month", [(month,) for month in sorted({one.month for one in records})])
-    return await tx.insert_all("treatments.add_record", [one[:] for one in records]) == len(records)
+    return await tx.insert_all(statement, [one[:] for one in records]) == len(records)
 
 
 async def drop_records(tx: Transaction, records: Iterable[PatientRecord]) -> None:

@@ -7,15 +7,14 @@ WHERE prescriber = :owner AND prescriber <> '' AND ends_on >= :today AND due_on 
 ORDER BY mark LIMIT :most
 
 -- name: reviews_due postgres
--- The index of running treatments begins with their last day. So each last day is one index search.
-WITH RECURSIVE days(day) AS (
-    SELECT min(ends_on) FROM treatments WHERE due_on IS NOT NULL AND ends_on >= :today
+-- The index of treatments with a duty begins with their last year. So each year is one index search.
+WITH RECURSIVE years(year) AS (
+    SELECT min(duty_ends_in) FROM treatments WHERE duty_ends_in >= substr(CAST(:today AS TEXT), 1, 4)
     UNION ALL
-    SELECT (SELECT min(ends_on) FROM treatments WHERE due_on IS NOT NULL AND ends_on > days.day) FROM days
-    WHERE days.day IS NOT NULL)
+    SELECT (SELECT min(duty_ends_in) FROM treatments WHERE duty_ends_in > years.year) FROM years WHERE years.year IS NOT NULL)
 SELECT t.due_on || ' ' || t.began_on || ' ' || t.patient_id AS mark, t.patient_id, t.due_on, t.reviewed_on, t.last_filled_on
-FROM days CROSS JOIN treatments AS t
-WHERE t.ends_on = days.day AND t.prescriber = :owner AND t.due_on IS NOT NULL AND t.due_on <= :due_to
+FROM years CROSS JOIN LATERAL (SELECT * FROM treatments WHERE duty_ends_in = years.year AND prescriber = :owner OFFSET 0) AS t
+WHERE t.ends_on >= :today AND t.due_on <= :due_to
     AND t.due_on || ' ' || t.began_on || ' ' || t.patient_id > :after AND CAST(:only AS TEXT) IN ('', t.patient_id)
 ORDER BY mark LIMIT :most
 

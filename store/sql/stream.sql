@@ -1,6 +1,6 @@
 -- name: progress
 -- How far the projection has read, the policy's numbers that it used, where a rebuild ends, and how often it has written.
-SELECT passed_seq, numbers, rebuild_to, turn FROM projections WHERE name = 'treatments'
+SELECT passed_seq, numbers, rebuild_to, turn, begun_seq FROM projections WHERE name = 'treatments'
 
 -- name: lease
 -- Only one process at a time computes the projection. Changes 0 rows if another process has the lease.
@@ -27,15 +27,20 @@ SELECT seq FROM dispensations WHERE seq > :after AND seq <= :upto ORDER BY seq L
 
 -- name: changed
 -- The present content of the records that some messages added, revised or voided.
+-- known_as is the patient key of the record's written form, if that form is stored. It may be NULL for unusual spellings.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name,
     patient_first_name, patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi,
-    written_on, days_supply, product_id, ingredients, marks, state, revision
+    written_on, days_supply, product_id, ingredients, marks, state, revision,
+    (SELECT i.patient_key FROM patient_identities AS i
+    WHERE i.born_on = patient_born_on AND i.is_animal = 0 AND i.last_name = upper(patient_last_name)
+        AND i.first_name = upper(patient_first_name) AND i.gender = patient_gender AND i.zip = substr(patient_zip, 1, 5)
+    LIMIT 1) AS known_as
 FROM dispensations WHERE seq > :after AND seq <= :upto
 UNION ALL
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
     d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species,
     d.prescriber_dea, d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.state,
-    d.revision
+    d.revision, NULL
 FROM dispensation_versions AS v JOIN dispensations AS d
     ON d.dispenser = v.dispenser AND d.prescription_number = v.prescription_number AND d.filled_on = v.filled_on
     AND d.fill_number = v.fill_number AND d.quantity = v.quantity AND d.partial_fill = v.partial_fill
@@ -84,6 +89,10 @@ DELETE FROM projection_late WHERE seq = :seq
 -- name: take_turn
 -- Changes 0 rows if another process has written since this turn.
 UPDATE projections SET turn = turn + 1 WHERE name = 'treatments' AND turn = :turn
+
+-- name: begin_to
+-- The projection begins to store the records up to here.
+UPDATE projections SET begun_seq = :upto WHERE name = 'treatments' AND begun_seq < :upto
 
 -- name: pass_to
 -- The projection has read up to here.

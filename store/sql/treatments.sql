@@ -7,6 +7,11 @@ INSERT INTO patient_records (month, patient_key, filled_on, dispenser, prescript
 VALUES (:month, :patient_key, :filled_on, :dispenser, :prescription_number, :fill_number, :quantity, :partial_fill, :zip, :prescriber, :written_on, :days_supply, :product_id, :has_duty)
 ON CONFLICT (month, patient_key, filled_on, dispenser, prescription_number, fill_number, quantity, partial_fill) DO NOTHING
 
+-- name: add_new_record
+-- Stores a record that cannot exist yet. PostgreSQL needs half the time for this.
+INSERT INTO patient_records (month, patient_key, filled_on, dispenser, prescription_number, fill_number, quantity, partial_fill, zip, prescriber, written_on, days_supply, product_id, has_duty)
+VALUES (:month, :patient_key, :filled_on, :dispenser, :prescription_number, :fill_number, :quantity, :partial_fill, :zip, :prescriber, :written_on, :days_supply, :product_id, :has_duty)
+
 -- name: drop_record
 DELETE FROM patient_records
 WHERE month = :month AND patient_key = :patient_key AND filled_on = :filled_on AND dispenser = :dispenser
@@ -135,7 +140,7 @@ GROUP BY prescriber
 SELECT prescriber, count(*) AS standing, count(*) FILTER (WHERE due_on < :today) AS overdue,
     count(*) FILTER (WHERE due_on IN (SELECT jsonb_array_elements_text(CAST(:reminded AS jsonb)))) AS turns
 FROM treatments
-WHERE due_on IS NOT NULL AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
+WHERE duty_ends_in >= substr(:today, 1, 4) AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
 GROUP BY prescriber
 
 -- name: missed_counts

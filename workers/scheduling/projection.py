@@ -93,7 +93,7 @@ class TreatmentsProjection:
             for seq in state.late:
                 await self._read_late(seq)
             if is_behind:
-                await self._read_on(progress.passed_seq, is_rebuild=is_rebuild)
+                await self._read_on(progress, is_rebuild=is_rebuild)
             counted = 0 if is_rebuild else await self._count_marked()
         except Conflict:  # Another process does the work.
             return 0
@@ -149,13 +149,15 @@ class TreatmentsProjection:
         await self.store.write(guarded)
         self._turn += 1
 
-    async def _read_on(self, after: int, *, is_rebuild: bool) -> None:
-        backlog = await self._read(after, self._safe_seq)
-        await self._apply(backlog, is_rebuild=is_rebuild)
+    async def _read_on(self, progress: Progress, *, is_rebuild: bool) -> None:
+        backlog = await self._read(progress.passed_seq, self._safe_seq)
+        if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
+            await self._write(partial(projection_progress.begin_to, upto=backlog.upto))
+        await self._apply(backlog, is_rebuild=is_rebuild, may_exist=progress.begun_seq > progress.passed_seq)
         await self._write(lambda tx: projection_progress.pass_to(tx, backlog.upto, late=backlog.late))
 
     async def _read_late(self, seq: int) -> None:
-        await self._apply(await self._read(seq - 1, seq), is_rebuild=False)
+        await self._apply(await self._read(seq - 1, seq), is_rebuild=False, may_exist=True)
         await self._write(lambda tx: projection_progress.forget_late(tx, seq))
 
     async def _read(self, after: int, upto: int) -> Backlog:
@@ -165,7 +167,7 @@ class TreatmentsProjection:
             backlog.add(await self.store.read(next_page))
         return backlog
 
-    async def _apply(self, backlog: Backlog, *, is_rebuild: bool) -> None:
+    async def _apply(self, backlog: Backlog, *, is_rebuild: bool, may_exist: bool) -> None:
         """Apply what was read. A rebuild only stores the records. Their patients are counted when all records are there."""
         for written in backlog.identities():
             await self._write(partial(identities.add, found=written))
@@ -173,13 +175,13 @@ class TreatmentsProjection:
             if is_rebuild:
                 await self._write(partial(_store, records=records))
             else:
-                await self._add(records, found)
+                await self._add(records, found, may_exist=may_exist)
         for changed in backlog.changed():
             await self._write(partial(write_changed, changed=changed))
 
-    async def _add(self, records: Sequence[PatientRecord], found: Sequence[Review]) -> None:
+    async def _add(self, records: Sequence[PatientRecord], found: Sequence[Review], *, may_exist: bool) -> None:
         counted = await self.store.read(lambda tx: count_new(tx, records, found, self.programme.policy))
-        await self._write(partial(write_new, records=records, found=found, counted=counted, today=self._today()))
+        await self._write(lambda tx: write_new(tx, records, found, counted, today=self._today(), may_exist=may_exist))
 
     async def _compare_persons(self, state: _State) -> int:
         """Look for persons who may be one, when there is nothing else to do. Return 0 if everybody was compared."""
@@ -188,7 +190,7 @@ class TreatmentsProjection:
             await asyncio.sleep(min(self._compares_at - begun, 0.5))  # new records must not wait for the whole pause
             return 1
         result = await self.store.read(compare_new)
-        if not result.is_any_new or not await self._holds_lease():
+        if not result.is_any_new:
             return 0
         self._turn = state.progress.turn
         try:

@@ -42,7 +42,7 @@ async def test_only_changed_courses_are_written(store: Store) -> None:
     assert await replace(store, [course(PATIENTS[0], records=2), *courses[1:]]) == 1
     last = [course(PATIENTS[1], "2026-01-07"), *courses[2:]]
     await replace(store, last)
-    assert await rows(store, "SELECT * FROM treatments ORDER BY patient_id, began_on") == last
+    assert await rows(store, f"SELECT {', '.join(Treatment._fields)} FROM treatments ORDER BY 1, 3") == last
 
 
 @pytest.mark.parametrize("later", [date(2026, 6, 2), date(2026, 7, 1)])
