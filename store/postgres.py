@@ -105,6 +105,7 @@ class PostgresTransaction(Transaction):
     def __init__(self, connection: asyncpg.Connection[Any]) -> None:
         self._connection = connection
         self._statements = statements("postgres")
+        self._staging_tables: set[str] = set()
         self.writes = 0
 
     async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
@@ -139,13 +140,14 @@ class PostgresTransaction(Transaction):
     async def _insert_through_staging(self, found: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
         staging = f"staging_{table}"
         await self._connection.execute(
-            f"CREATE TEMPORARY TABLE {staging} AS "  # noqa: S608 - names of our own SQL files
+            f"TRUNCATE {staging}"
+            if staging in self._staging_tables
+            else f"CREATE TEMPORARY TABLE {staging} ON COMMIT DROP AS "  # noqa: S608 - names of our own SQL files
             f"SELECT {', '.join(found.columns)} FROM {table} WITH NO DATA"
         )
+        self._staging_tables.add(staging)
         await self._connection.copy_records_to_table(staging, records=rows, columns=list(found.columns))
-        inserted = _changed_rows(await self._connection.execute(found.from_staging(staging)))
-        await self._connection.execute(f"DROP TABLE {staging}")
-        return inserted
+        return _changed_rows(await self._connection.execute(found.from_staging(staging)))
 
 
 def _changed_rows(status: str) -> int:

@@ -1,6 +1,7 @@
 -- name: progress
 -- How far the projection has read, the policy's numbers that it used, where a rebuild ends, and how often it has written.
-SELECT passed_seq, numbers, rebuild_to, turn, begun_seq FROM projections WHERE name = 'treatments'
+SELECT passed_seq, numbers, rebuild_to, turn, (SELECT passed_seq FROM projections WHERE name = 'records_begun') AS begun_seq
+FROM projections WHERE name = 'treatments'
 
 -- name: lease
 -- Only one process at a time computes the projection. Changes 0 rows if another process has the lease.
@@ -92,7 +93,7 @@ UPDATE projections SET turn = turn + 1 WHERE name = 'treatments' AND turn = :tur
 
 -- name: begin_to
 -- The projection begins to store the records up to here.
-UPDATE projections SET begun_seq = :upto WHERE name = 'treatments' AND begun_seq < :upto
+UPDATE projections SET passed_seq = :upto WHERE name = 'records_begun' AND passed_seq < :upto
 
 -- name: pass_to
 -- The projection has read up to here.

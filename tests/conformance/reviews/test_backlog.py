@@ -6,7 +6,10 @@ from datetime import timedelta
 
 import pytest
 
+from handlers.reviews.backlog import Backlog
+from messages.errors import StoreAway
 from store.contract import Store
+from store.reviews import projection_progress
 from tests.conformance.reviews.test_treatments_projection import (
     KIM,
     ROBIN,
@@ -16,6 +19,7 @@ from tests.conformance.reviews.test_treatments_projection import (
     projection,
     treatments_of,
 )
+from tests.helpers.databases import Fault, FaultyStore, change, rows
 from tests.helpers.records import NOW, bring, know_drugs, record
 from workers.scheduling import projection as module
 
@@ -44,3 +48,33 @@ async def test_slow_work_keeps_the_lease(store: Store) -> None:
     assert await slow.run_once()
     await bring(store, record("2"))
     assert not await projection(store, "two", seconds=16).run_once()
+
+
+@pytest.mark.parametrize("is_older_version", [False, True])
+async def test_records_count_once_after_a_crash(store: Store, is_older_version: bool) -> None:
+    """PostgreSQL would log a duplicate key, so the next attempt must cause none. An older version does not note what it began."""
+    await know_drugs(store)
+    await project(projection(store))
+    await bring(store, *(record(f"{no}") for no in range(60)))  # enough for COPY
+    with pytest.raises(StoreAway):
+        await projection(FaultyStore(store, [None] * 4 + [Fault(StoreAway("away"), committed=False)])).run_once()
+    assert await rows(store, "SELECT count(*) FROM patient_records") == [(60,)]
+    if is_older_version:
+        await change(store, "UPDATE projections SET passed_seq = 0 WHERE name = 'records_begun'")
+        assert not await projection(store).run_once()
+    assert await projection(store).run_once()
+    assert await projection(store).is_done()
+    assert await treatments_of(store) == expected((ROBIN, "2026-06-01", 60))
+
+
+async def test_each_new_written_form_of_a_known_person_is_stored(store: Store) -> None:
+    """A search needs them all, also if the patient key is the same. An animal may have its owner's name."""
+    await bring(store, record("first"))
+    await project(projection(store))
+    others = [{"zip": "06511"}, {"last_name": "EXÄMPLE"}, {"first_name": "ROBIN T"}, {"species": "02"}]
+    await bring(store, *(record(f"{no}", patient=one) for no, one in enumerate([{"first_name": "Robin"}, *others])))
+    backlog = Backlog(0)
+    backlog.add(await store.read(lambda tx: projection_progress.page(tx, after=0, upto=100, most=100)))
+    assert [len(some) for some in backlog.identities()] == [len(others)]
+    await project(projection(store))
+    assert await rows(store, "SELECT count(*), count(DISTINCT patient_key) FROM patient_identities") == [(5, 2)]

@@ -45,6 +45,18 @@ async def test_only_changed_courses_are_written(store: Store) -> None:
     assert await rows(store, f"SELECT {', '.join(Treatment._fields)} FROM treatments ORDER BY 1, 3") == last
 
 
+async def test_rule_55_a_review_is_due_in_whichever_year_the_course_ends(store: Store) -> None:
+    """The first two courses are over. On PostgreSQL, the index has only the year of the last day."""
+    await replace(store, [course(one) for one in PATIENTS])
+    ends = zip(PATIENTS, ("2025-12-31", "2026-05-31", "2026-06-01", "2027-01-01", "2029-01-01"), strict=False)
+    await replace(store, [course(one)._replace(ends_on=day, due_on="2025-12-01") for one, day in ends])
+    counts = await store.read(lambda tx: treatments.due(tx, today=TODAY, to_on=TODAY, reminded_on=()))
+    assert counts["AS1234563"].overdue == 3
+    asked = {"owner": "AS1234563", "today": f"{TODAY}", "due_to": f"{TODAY}", "after": "", "only": ""}
+    listed = await store.read(lambda tx: tx.rows("lists.reviews_due", **asked, most=9))
+    assert [row["patient_id"] for row in listed] == PATIENTS[2:5]
+
+
 @pytest.mark.parametrize("later", [date(2026, 6, 2), date(2026, 7, 1)])
 async def test_a_crossing_keeps_the_day_on_which_it_was_noticed(store: Store, later: date) -> None:
     """A known crossing is not reported again (rule 29). Crossings before the given day stay."""
