@@ -123,10 +123,19 @@ async def _compare(large: Site, server: str | None, rounds: int) -> None:
             for site in (small, large):
                 await use_patient_secret(site.store)
                 await _store_files(site, await _store_reviews(site))
+                if not server:
+                    _read_into_memory(Path(site.where))
             rates = [_FILES * _FILE_RECORDS / await _project(site) for site in (small, large)]
             found.append((*rates, rates[1] / rates[0]))
             print(line.format(f"round {number}", *found[-1]), flush=True)
     print(line.format("median", *map(statistics.median, zip(*found, strict=True))), flush=True)
+
+
+def _read_into_memory(store: Path) -> None:
+    """Read a whole file. Some virtual machines remove a file from memory when it was unused for a minute."""
+    with store.open("rb") as file:
+        while file.read(1 << 20):
+            pass
 
 
 async def _measure(site: Site, size: Size) -> dict[str, float]:
