@@ -74,13 +74,13 @@ class Stage:
         """Return what the last process of the module printed."""
         return (self.folder / f"{module}.log").read_text()
 
-    async def rate(self, store: Path, rows: int, processes: Sequence[subprocess.Popen[bytes]], begin: int = 0) -> float:
+    async def rate(self, store: Path, rows: int, processes: Sequence[subprocess.Popen[bytes]]) -> float:
         """Return the rows committed per second, from the first fiftieth to the last row."""
         with reading(store) as count:
             deadline = time.monotonic() + _DEADLINE_SECONDS
             first: tuple[float, int] | None = None
             while True:
-                seen = count() - begin
+                seen = count()
                 now = time.monotonic()
                 if first is None and seen >= rows // 50:
                     first = now, seen

@@ -107,7 +107,7 @@ async def _crash(both: StoreAndModel, chance: Random) -> None:
     """Let a process with the lease fail at some write, before or after its commit."""
     one = both.projection
     fault = Fault(StoreAway("away"), committed=chance.random() < 0.5)
-    faulty = FaultyStore(both.store, [None] * chance.randrange(6) + [fault])
+    faulty = FaultyStore(both.store, [None] * chance.randrange(7) + [fault])
     try:
         while await TreatmentsProjection(faulty, one.programme, one.clock, one.machine).run_once() and faulty.faults:
             pass
