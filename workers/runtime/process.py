@@ -22,8 +22,8 @@ log = structlog.get_logger("pmp.start")
 
 Opening = Callable[[], AbstractAsyncContextManager[Store]]
 
-_OBJECTS_BETWEEN_SEARCHES = 10_000
-"""A batch makes about 10,000 objects, nearly all without cycles. With Python's 700 the search took a sixth of the time."""
+_OBJECTS_BETWEEN_SEARCHES = 50_000
+"""More than a batch or a step of the projection holds. With Python's 700, the search for cycles took a sixth of the time."""
 _SWITCH_SECONDS = 0.0002
 """How long a thread waits while another one computes. SQLite's thread waits so long for each row. Python's default is 5 ms."""
 EXIT_CODE = 70  # EX_SOFTWARE: the supervisor starts the process again

@@ -44,4 +44,4 @@ def test_the_collector_leaves_alone_what_start_up_made() -> None:
     """And it searches seldom."""
     tune_interpreter()
     assert gc.get_freeze_count() > 1000
-    assert gc.get_threshold()[0] == 10_000
+    assert gc.get_threshold()[0] == 50_000
