@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import resource
 import statistics
 import time
 from collections.abc import AsyncIterator
@@ -112,8 +113,10 @@ async def _compare(large: Site, server: str | None, rounds: int) -> None:
 
     One runs directly after the other, because the speed of a machine changes within minutes.
     """
-    print(f"  projection, records per CPU second: {_SIZES[0]:,} fills, this store, ratio")
-    found, line = [], "    {:<8} {:>8,.0f} {:>8,.0f} {:>6.2f}"
+    print(
+        f"  projection, records per CPU second: {_SIZES[0]:,} fills, this store, ratio; MB that SQLite read from disk"
+    )
+    found, line = [], "    {:<8} {:>8,.0f} {:>8,.0f} {:>6.2f} {:>6,.0f}"
     async with AsyncExitStack() as stack:
         smalls = []
         for number in range(rounds):  # All are loaded first, because that ends with a checkpoint of the whole server.
@@ -125,10 +128,16 @@ async def _compare(large: Site, server: str | None, rounds: int) -> None:
                 await _store_files(site, await _store_reviews(site))
                 if not server:
                     _read_into_memory(Path(site.where))
+            read = _disk_megabytes()
             rates = [_FILES * _FILE_RECORDS / await _project(site) for site in (small, large)]
-            found.append((*rates, rates[1] / rates[0]))
+            found.append((*rates, rates[1] / rates[0], _disk_megabytes() - read))
             print(line.format(f"round {number}", *found[-1]), flush=True)
     print(line.format("median", *map(statistics.median, zip(*found, strict=True))), flush=True)
+
+
+def _disk_megabytes() -> float:
+    """Return how much this process has read from disk."""
+    return resource.getrusage(resource.RUSAGE_SELF).ru_inblock * 512 / 1e6
 
 
 def _read_into_memory(store: Path) -> None:

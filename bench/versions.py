@@ -27,6 +27,7 @@ from workers.local.private import private_node
 from workers.local.rabbitmq import private_rabbitmq
 from workers.settings import load_settings
 
+Worker = subprocess.Popen[bytes]
 _ROUNDS, _FILES, _RECORDS = 5, 120, 500
 _SESSIONS = """SELECT pid FROM pg_stat_activity
     WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_type = 'client backend'"""
@@ -39,18 +40,19 @@ async def _seconds(store: Store, worker: int) -> float:
     return cpu_seconds(worker) + sum(cpu_seconds(pid) for (pid,) in sessions)
 
 
-async def _rate(stage: Stage, store: Store, worker: int, bodies: Sequence[bytes], done: int) -> float:
+async def _rate(stage: Stage, store: Store, worker: Worker, bodies: Sequence[bytes], done: int) -> float:
     """Return the records that the worker stores per second of processor time."""
-    begun = await _seconds(store, worker)
+    begun = await _seconds(store, worker.pid)
     await fill(stage.amqp_url, FILE_KIND, bodies)
     async with asyncio.timeout(600):
         while await rows(store, "SELECT count(*) FROM dispensations") != [((done + _FILES) * _RECORDS,)]:
+            assert worker.poll() is None, "The worker has ended."
             await asyncio.sleep(1)
-    return _FILES * _RECORDS / (await _seconds(store, worker) - begun)
+    return _FILES * _RECORDS / (await _seconds(store, worker.pid) - begun)
 
 
-async def _start(stack: AsyncExitStack, stage: Stage, code: str, server: str | None) -> tuple[Stage, Store, int]:
-    """Start the worker of a version with a new store. Return its stage, its store and its process id."""
+async def _start(stack: AsyncExitStack, stage: Stage, code: str, server: str | None) -> tuple[Stage, Store, Worker]:
+    """Start the worker of a version with a new store. Return its stage, its store and its process."""
     where = str(stage.folder / "pmp.db")
     if server:
         where = await stack.enter_async_context(own_database(server, stage.folder.name))
@@ -59,7 +61,7 @@ async def _start(stack: AsyncExitStack, stage: Stage, code: str, server: str | N
     worker = stack.enter_context(stage.process("bench.worker", where, **version))
     os.sched_setaffinity(worker.pid, {min(os.sched_getaffinity(0))})
     await stage.consumed(FILE_QUEUE, worker)
-    return stage, await stack.enter_async_context(open_store(load_settings(store=where))), worker.pid
+    return stage, await stack.enter_async_context(open_store(load_settings(store=where))), worker
 
 
 async def _compare(stages: Sequence[tuple[Stage, str]], server: str | None) -> None:
