@@ -18,12 +18,13 @@ from workers.local.sample_account import TEST_ACCOUNT, add_test_account
 __all__ = ["client", "site"]  # fixtures
 
 FILE = "messages/samples/dispensation.file_submitted.dat"
+LAST_YEAR = now().year - 1  # The history covers two years, so the test moves the sample's fills there.
 EXAMPLES = [
     (["python3", "examples/send_file.py", FILE], "accepted"),
     (["node", "examples/register.mjs"], "accepted"),
     (["java", "examples/SendFile.java", FILE], '200 {"status":"accepted"'),
     (["php", "examples/open_ticket.php"], "accepted T20"),
-    (["php", "examples/history.php", "Alder", "Robin", "1980-02-14"], "complete\n2025-06-11  00093005801"),
+    (["php", "examples/history.php", "Alder", "Robin", "1980-02-14"], f"complete\n{LAST_YEAR}-06-11  00093005801"),
     (["node", "examples/lists.mjs", "open_tickets", "administrator", "administrators@example.org"], "{\n  ticket_id:"),
 ]
 PACKAGES = {"node": "nodejs", "java": "default-jdk-headless", "php": "php-cli"}
@@ -55,12 +56,15 @@ async def test_the_example_in_the_readme_opens_a_ticket(site: Site) -> None:
     assert output.decode().startswith("accepted {'number': 'T20"), errors.decode()
 
 
-async def test_each_example_sends_its_message(client: Client, site: Site) -> None:
+async def test_each_example_sends_its_message(client: Client, site: Site, tmp_path: Path) -> None:
     """With the variables and the test account of `make up`. The history shows what the files brought before."""
     await site.start()
     async with open_store(site.settings()) as store:
         await add_test_account(store, now())
-    for command, expected in EXAMPLES:
+    recent = tmp_path / "recent.dat"
+    recent.write_text((ROOT / FILE).read_text().replace("*202506", f"*{LAST_YEAR}06"))
+    for words, expected in EXAMPLES:
+        command = [word.replace(FILE, str(recent)) for word in words]
         variables = environment_with(command[0]) | client.variables | {"TEST_ACCOUNT": TEST_ACCOUNT}
         run = await asyncio.create_subprocess_exec(*command, cwd=ROOT, env=variables, stdout=-1, stderr=-1)
         output, errors = await run.communicate()
