@@ -18,7 +18,7 @@ from workers.local.sample_account import TEST_ACCOUNT, add_test_account
 __all__ = ["client", "site"]  # fixtures
 
 FILE = "messages/samples/dispensation.file_submitted.dat"
-LAST_YEAR = now().year - 1  # The history covers two years, so the test moves the sample's fills there.
+LAST_YEAR = now().year - 1  # The sample's fills get this year, because the history covers only two years.
 EXAMPLES = [
     (["python3", "examples/send_file.py", FILE], "accepted"),
     (["node", "examples/register.mjs"], "accepted"),
