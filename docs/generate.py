@@ -26,6 +26,24 @@ ROOT = Path(__file__).resolve().parents[1]
 PACKAGES = ("messages", "store", "notifier", "handlers", "workers")
 _BLOCK = re.compile(r"(<!-- table: ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)
 _RULES = re.compile(r"\b[Rr]ules? ((?:\d+(?:–\d+)?)(?:(?:, | and )\d+(?:–\d+)?)*)")
+_SETTING_TOPICS = {
+    "Broker and database": "AMQP|MANAGEMENT|STORE|UNVERIFIED",
+    "Keys": "(AUDIT|SEALING|REPORT)_KEY",
+    "Senders and permissions": "PUBLISHERS|SPEAKS_FOR|SUBMITTERS|ROLES|LEGACY|PROGRAMME__AUTHORISATION",
+    "E-mail": "TRANSPORT|MAIL|SMTP|TEMPLATE|DISCLAIMER|PROGRAMME__(MAILS|TRANSIENT)",
+    "Names and contacts": "PROGRAMME_[A-Z]|CONTACT|PORTAL|ADMINISTRATORS|ON_CALL|OPERATOR",
+    "HTTP API, console and monitoring": "ENTRANCE|CONSOLE|OIDC|HEALTH",
+    "Processing and retries": "JSON|FILE|PREFETCH|HANDLER|DRAIN|LEASE|PROGRAMME__(DEFER|RETRY)",
+    "Retention": "PROGRAMME__(INBOX|REFUSED|OUTBOX)",
+    "Calendar": "PROGRAMME__(TIME_ZONE|STATE|CLOSING)",
+    "Passwords and accounts": "PROGRAMME__(PASSWORD|LOGIN|LOCK|RESET|ADDRESS|CREDENTIAL|ROSTER)",
+    "Registration": "PROGRAMME__(INVIT|VERIFICATION|REGISTRATION)",
+    "Help desk": "PROGRAMME__(HELP_DESK|TICKET)",
+    "Reviews, alerts and histories": "PROGRAMME__(REVIEW|TREATMENT|ALERT|HISTORY)",
+    "Pharmacy submissions": "PROGRAMME__(CHECK|ASAP|NDC|FAULTS|FILE|SEGMENT|SHORT|VETERINARIAN|OVERDUE|ERROR|UNREG|UNKNOWN)",
+    "Other": "",
+}
+"""The headings of the settings page. A setting goes under the first one whose pattern fits the start of its name."""
 
 
 def main() -> int:
@@ -39,7 +57,7 @@ def main() -> int:
 
 def outdated() -> list[tuple[Path, str]]:
     """Return each document whose tables differ from the code, with its new text."""
-    texts = {path: path.read_text("utf-8") for path in sorted(ROOT.glob("docs/*.md"))}
+    texts = {path: path.read_text("utf-8") for path in sorted(ROOT.glob("docs/**/*.md"))}
     renewed = {
         path: _BLOCK.sub(lambda block: block[1] + TABLES[block[2]]() + block[3], text) for path, text in texts.items()
     }
@@ -76,16 +94,16 @@ def _lists() -> str:
 
 
 def _settings() -> str:
-    rows = [
-        (f"`PMP_{name.upper()}`", _default(name, field), field.description or "")
-        for name, field in fields().items()
-        if name != "programme"
-    ]
-    rows += [
-        (f"`PMP_PROGRAMME__{name.upper()}`", _default(name, field), field.description or "")
-        for name, field in Policy.model_fields.items()
-    ]
-    return _table(["setting", "default", "meaning"], rows)
+    """Return a table for each topic."""
+    named = [(name.upper(), name, field) for name, field in fields().items() if name != "programme"]
+    named += [(f"PROGRAMME__{name.upper()}", name, field) for name, field in Policy.model_fields.items()]
+    topics: dict[str, list[Sequence[str]]] = {topic: [] for topic in _SETTING_TOPICS}
+    for variable, name, field in named:
+        topic = next(topic for topic, start in _SETTING_TOPICS.items() if re.match(start, variable))
+        topics[topic].append((f"`PMP_{variable}`", _default(name, field), field.description or ""))
+    return "\n".join(
+        f"## {topic}\n{_table(['setting', 'default', 'meaning'], rows)}" for topic, rows in topics.items() if rows
+    )
 
 
 def _default(name: str, field: object) -> str:

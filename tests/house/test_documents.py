@@ -16,7 +16,7 @@ def test_generated_tables_are_up_to_date() -> None:
 
 def test_every_table_is_in_a_document() -> None:
     """A table that no document shows is not needed."""
-    text = "".join(path.read_text("utf-8") for path in ROOT.glob("docs/*.md"))
+    text = "".join(path.read_text("utf-8") for path in ROOT.glob("docs/**/*.md"))
     assert set(re.findall("<!-- table: ([a-z-]+) -->", text)) == set(TABLES)
 
 
@@ -44,7 +44,7 @@ def test_every_link_leads_to_a_file() -> None:
     """Links between documents and to tests do not break."""
     broken = [
         (path.name, link)
-        for path in (ROOT / "README.md", *ROOT.glob("docs/*.md"))
+        for path in (ROOT / "README.md", *ROOT.glob("docs/**/*.md"))
         for link in re.findall(r"\]\(([^)#]+)", path.read_text("utf-8"))
         if not link.startswith("http") and not Path(path.parent / link).exists()
     ]
