@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-import subprocess
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
@@ -17,6 +16,7 @@ from playwright.async_api import Page, async_playwright
 
 from handlers.needs import HELP
 from store.contract import Store
+from tests.helpers.tools import libraries_in, unpacked
 from tests.helpers.web import Browser
 from workers.consuming.rehearsal import Rehearsal
 from workers.factory import programme_of
@@ -89,15 +89,8 @@ def chromium() -> dict[str, Any]:
     fonts = folder.with_suffix(".fonts")
     system = '<include ignore_missing="yes">/etc/fonts/fonts.conf</include>'
     fonts.write_text(f"<fontconfig>{system}<dir>{folder}/usr/share/fonts</dir></fontconfig>")
-    libraries = ":".join(sorted({str(path.parent) for path in folder.rglob("*.so*")}))
-    variables = os.environ | {"LD_LIBRARY_PATH": libraries, "FONTCONFIG_FILE": str(fonts)}
+    variables = os.environ | {"LD_LIBRARY_PATH": libraries_in(folder), "FONTCONFIG_FILE": str(fonts)}
     return {"executable_path": folder / "usr/lib/chromium/chromium", "env": variables}  # usr/bin needs an installation
-
-
-def unpacked(package: str) -> Path:
-    """The folder with the files of a Debian package and what it needs. Nothing is installed."""
-    ran = subprocess.run([ROOT / "deploy/unpack-debian", package, package], check=True, capture_output=True, text=True)
-    return Path(ran.stdout.split()[-1])
 
 
 @asynccontextmanager

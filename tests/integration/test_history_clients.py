@@ -16,6 +16,7 @@ from messages.dispensation import DispensationRecordSubmitted
 from tests.helpers.people import open_account
 from tests.helpers.records import know_drugs, record
 from tests.helpers.site import Site, site_on
+from tests.helpers.tools import unavailable
 from workers import factory
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
@@ -110,13 +111,13 @@ async def test_an_administrator_compares_two_patients_and_merges_them(site: Site
         assert "similar first name" in await patients("list", "--state", state)
 
 
-if shutil.which("node"):  # this test exists only where Node does
-
-    async def test_a_client_in_node_opens_the_answer(site: Site) -> None:
-        """It uses Node's own cryptography, and one library for AMQP."""
-        if not (EXAMPLES / "node_modules").exists():
-            code, said = await run(site, "npm", "ci", "--no-audit", "--no-fund", cwd=EXAMPLES)
-            assert code == 0, said
-        code, shown = await run(site, "node", str(EXAMPLES / "history.mjs"), "ADA", "Example", "Robin", "1980-01-01")
-        assert (code, "ROBIN EXAMPLE, born 1980-01-01" in shown) == (0, True), shown
-        assert "Oxycodone 10 mg, 30 days" in shown
+async def test_a_client_in_node_opens_the_answer(site: Site) -> None:
+    """It uses Node's own cryptography, and one library for AMQP."""
+    if not shutil.which("npm"):
+        unavailable("npm", "the example needs it for its AMQP library.")
+    if not (EXAMPLES / "node_modules").exists():
+        code, said = await run(site, "npm", "ci", "--no-audit", "--no-fund", cwd=EXAMPLES)
+        assert code == 0, said
+    code, shown = await run(site, "node", str(EXAMPLES / "history.mjs"), "ADA", "Example", "Robin", "1980-01-01")
+    assert (code, "ROBIN EXAMPLE, born 1980-01-01" in shown) == (0, True), shown
+    assert "Oxycodone 10 mg, 30 days" in shown

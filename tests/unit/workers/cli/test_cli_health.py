@@ -8,10 +8,11 @@ import subprocess
 from datetime import UTC, datetime
 from pathlib import Path
 
-from tests.helpers.console import ROOT, real_time, unpacked
+from tests.helpers.console import ROOT, real_time
 from tests.helpers.databases import sqlite_store
 from tests.helpers.running import runs_well
 from tests.helpers.site_at_night import at_night
+from tests.helpers.tools import unpacked
 from tests.helpers.web import Browser
 from tests.unit.workers.cli.filled_store import Pmp, change, fill, in_store
 from workers.settings import load_settings
@@ -54,6 +55,9 @@ def test_a_mail_server_that_is_down_raises_both_alarms(site: Path, pmp: Pmp) -> 
     assert (code, out.startswith("CRITICAL: E-mails are not sent: 312 due")) == (2, True)
     assert f"{NEED} 1.0" in asyncio.run(metrics(site))
     assert NEED in RULES_TEST.read_text()
-    promtool = shutil.which("promtool") or unpacked("prometheus") / "usr/bin/promtool"
+
+
+def test_prometheus_raises_the_alarms_of_our_rules():
+    promtool = shutil.which("promtool") or unpacked("promtool") / "usr/bin/promtool"
     tested = subprocess.run([promtool, "test", "rules", RULES_TEST], capture_output=True, text=True, check=False)
     assert tested.returncode == 0, tested.stdout + tested.stderr
