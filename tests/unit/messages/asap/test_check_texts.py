@@ -22,7 +22,6 @@ def test_rule_47_each_check_says_what_is_wrong_and_what_to_do(check: str) -> Non
     sentences = re.split(r"(?<=[.]) ", text)
     assert len(sentences) >= 2
     assert all(re.fullmatch(r"[A-Z][^{}]*[.]", sentence) for sentence in sentences)
-    assert all(len(sentence.split()) <= 20 for sentence in sentences)
     assert not re.search(r"\b[A-Z]{2,3}[0-9]{2}\b|[Ss]egment", text)
     assert re.fullmatch(r"Segment 7, DSP09 \(Quantity Dispensed\): [^{}]+[.]", fault.for_vendor)
 

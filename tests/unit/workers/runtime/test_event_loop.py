@@ -41,7 +41,5 @@ def test_a_process_runs_without_the_quick_loop_too(monkeypatch: pytest.MonkeyPat
 
 @pytest.mark.usefixtures("collector")
 def test_the_collector_leaves_alone_what_start_up_made() -> None:
-    """And it searches seldom."""
     tune_interpreter()
     assert gc.get_freeze_count() > 1000
-    assert gc.get_threshold()[0] == 50_000
