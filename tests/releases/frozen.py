@@ -1,0 +1,21 @@
+"""Read what each release promised. A folder such as ``0.1.0`` was written once, from the code of that release.
+
+Never edit these files. If a test here fails, bring the old name or form back. A new name needs no entry.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+RELEASES = sorted(Path(__file__).parent.glob("[0-9]*.*.*"))
+
+
+def lines(name):
+    """Return the lines of a file in all releases."""
+    return {line for release in RELEASES for line in (release / name).read_text("utf-8").splitlines()}
+
+
+def document(release, name):
+    """Return a JSON file of one release."""
+    return json.loads((release / name).read_text("utf-8"))
