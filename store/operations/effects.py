@@ -56,6 +56,14 @@ class Missing(NamedTuple):
         return f"{self.table} ({self.entry['message_id'] or self.entry['act']})"
 
 
+class UnknownWrite(NamedTuple):
+    """A statement that the audit trail names, but that this release does not have. Its rows cannot be checked."""
+
+    name: str
+    number: int
+    """How often the audit trail names it."""
+
+
 @dataclass(slots=True)
 class _Named:
     """The rows that were added, as the audit trail says."""
@@ -64,11 +72,15 @@ class _Named:
     """For each table and its columns: the signature of each row, with the number of its entry."""
     numbers: Counter[str] = field(default_factory=Counter)
     """For each table: the number of rows that were added in bulk."""
+    unknown: Counter[str] = field(default_factory=Counter)
+    """The statements that this release does not have."""
 
 
-async def missing(tx: Transaction, keys: Keys) -> AsyncIterator[Missing]:
-    """Yield the missing rows of each table."""
+async def missing(tx: Transaction, keys: Keys) -> AsyncIterator[Missing | UnknownWrite]:
+    """Yield the statements whose rows cannot be checked, and the missing rows of each table."""
     named = await _named(tx)
+    for name, number in named.unknown.items():
+        yield UnknownWrite(name, number)
     for table, number in named.numbers.items():
         (counted,) = await tx.rows(f"count.{table}")
         if counted["number"] < number:
@@ -85,10 +97,12 @@ async def missing(tx: Transaction, keys: Keys) -> AsyncIterator[Missing]:
 
 
 async def _named(tx: Transaction) -> _Named:
-    named = _Named()
+    named, known = _Named(), statements("sqlite")
     async for page in paged(tx, "audit.changes", page=_PAGE, after={"after": ("no", 0)}):
         for entry in page:
             for statement, fields in from_json(entry["changes"]):
+                if statement not in known:
+                    named.unknown[statement] += 1
                 if (insert := lasting_inserts().get(statement)) is None:
                     continue
                 if ADDED in fields and not insert.is_upsert:

@@ -144,6 +144,10 @@ _VIOLATIONS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "only_in_trail": ("message", "is in the audit trail, but not in the database"),
         "only_in_trail_refused": ("message", "was refused and is in the audit trail, but not in the database"),
         "row_missing": ("table", "has lost or changed a row that the audit trail names"),
+        "write_unknown": (
+            "statement",
+            "is in the audit trail, but this release does not know it and cannot check its rows",
+        ),
     }
 )
 
@@ -213,7 +217,11 @@ async def reconcile(tx: Transaction, keys: Keys | None = None, *, places_max: in
         *_misplaced(await tx.rows("overview.offending", most=places_max)),
         *_unlike_trail(await tx.rows("overview.unlike_trail", most=places_max), retired.get("refused", 0)),
     ]
-    if missing := [one async for one in effects.missing(tx, keys or Keys())]:
+    unproved = [one async for one in effects.missing(tx, keys or Keys())]
+    if unknown := [one for one in unproved if isinstance(one, effects.UnknownWrite)]:
+        places = tuple(f"statement {one.name} ({one.number} in all)" for one in unknown[:places_max])
+        offences.append(Violation("write_unknown", _VIOLATIONS["write_unknown"][1], len(unknown), places))
+    if missing := [one for one in unproved if isinstance(one, effects.Missing)]:
         places = tuple(f"table {one}" for one in missing[:places_max])
         offences.append(
             Violation("row_missing", _VIOLATIONS["row_missing"][1], sum(one.number for one in missing), places)

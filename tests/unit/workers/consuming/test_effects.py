@@ -55,6 +55,7 @@ async def test_rule_50_what_messages_did_is_there(bench: Bench) -> None:
         ("DELETE FROM dispensations WHERE prescription_number = '12'", "row_missing"),
         ("DELETE FROM outbox WHERE channel = 'mail' AND name = 'ticket.opened'", "row_missing"),
         ("DELETE FROM audit WHERE no = (SELECT max(no) FROM audit)", "not_in_trail"),
+        ("UPDATE audit SET changes = replace(changes, 'tickets.insert', 'tickets.add')", "write_unknown"),
         ("DELETE FROM audit", "not_in_trail"),
     ],
 )
