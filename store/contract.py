@@ -77,7 +77,11 @@ class Store(Protocol):
         """Run a unit that only reads. It sees one moment of the database and never waits for a writer."""
 
     async def migrate(self) -> Sequence[str]:
-        """Apply all new migrations and return their names. A lock keeps two processes from doing it at the same time."""
+        """Apply all new migrations and return their names. A lock keeps two processes from doing it at the same time.
+
+        Raises:
+            Misconfigured: The store needs a later release than this one. Nothing was changed.
+        """
 
     async def close(self) -> None:
         """Close all connections after their running transactions."""

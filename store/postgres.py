@@ -17,6 +17,7 @@ from urllib.parse import parse_qs, urlsplit, urlunsplit
 import asyncpg
 
 from messages.errors import Misconfigured, StoreAway
+from store.age import refuse_newer_store
 from store.contract import Conflict, Row, Transaction, Value
 from store.statements import INSERT, migrations, script_parts, statements
 
@@ -198,6 +199,7 @@ class PostgresStore:
         try:
             async with self._pool.acquire() as connection, connection.transaction():
                 await connection.execute("SELECT pg_advisory_xact_lock($1)", _MIGRATION_LOCK)
+                await refuse_newer_store(PostgresTransaction(cast("asyncpg.Connection[Any]", connection)))
                 await connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
                 await connection.execute("SET LOCAL statement_timeout = 0")
                 known = {row["name"] for row in await connection.fetch("SELECT name FROM migrations")}
@@ -268,6 +270,7 @@ async def _connect(url: str, **options: Any) -> asyncpg.Connection[Any]:
 
 def _noticing_loss(connection: asyncpg.Connection[Any]) -> asyncpg.Connection[Any]:
     """Let the system end this connection when its server is silent. Otherwise a statement waits for its whole time limit."""
+    # asyncpg has no public way to its socket, so pyproject.toml allows only the versions that we have tried.
     line = connection._transport.get_extra_info("socket")
     if line.family != socket.AF_UNIX:
         line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

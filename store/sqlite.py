@@ -19,6 +19,7 @@ from typing import TypeVar, cast
 import aiosqlite
 
 from messages.errors import Misconfigured, PmpError, StoreAway, StoreUnusable
+from store.age import refuse_newer_store
 from store.contract import Conflict, Row, Transaction, Value
 from store.statements import migrations, script_parts, statements
 
@@ -278,6 +279,7 @@ def _read(connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitabl
 
 def _migrate(connection: sqlite3.Connection) -> Sequence[str]:
     with _transaction(connection):
+        _run_unit(refuse_newer_store, connection)
         connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
         known = {row["name"] for row in connection.execute("SELECT name FROM migrations")}
         applied = [(name, script) for name, script in migrations("sqlite") if name not in known]

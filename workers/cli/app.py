@@ -17,8 +17,8 @@ from cyclopts import App, CycloptsError, Parameter, validators
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import Misconfigured, PmpError, Transient
+from store import age
 from store.contract import Conflict, Store, is_postgres
-from store.operations import overview
 from workers.cli.commands import COMMANDS
 from workers.cli.output import hint, print_json, progress_bar, say
 from workers.factory import now, open_store, operator_of, use_patient_secret
@@ -135,7 +135,21 @@ def warn(settings: Settings) -> None:
 
 @asynccontextmanager
 async def existing_store(settings: Settings) -> AsyncIterator[Store]:
-    """Open a store that exists. Never create one.
+    """Open a store that exists and fits this release. Never create or migrate one.
+
+    Raises:
+        Misconfigured: there is no store yet, it needs `pmp migrate`, or it needs a later release.
+    """
+    async with store_of_any_age(settings) as store:
+        await store.read(age.refuse_newer_store)
+        await store.read(age.refuse_older_store)
+        await use_patient_secret(store)
+        yield store
+
+
+@asynccontextmanager
+async def store_of_any_age(settings: Settings) -> AsyncIterator[Store]:
+    """Open a store that exists, whichever release made its tables. Never create one.
 
     Raises:
         Misconfigured: there is no store yet.
@@ -144,9 +158,8 @@ async def existing_store(settings: Settings) -> AsyncIterator[Store]:
     if not is_postgres(where) and not Path(where).is_file():  # noqa: ASYNC240 - one look, before anything runs
         raise Misconfigured("The database does not exist. Check PMP_STORE, or create it with `pmp migrate`.")
     async with open_store(settings) as store:
-        if not await store.read(overview.is_ready):
+        if not await store.read(age.applied_migrations):
             raise Misconfigured("The database has no tables yet. Create them with `pmp migrate`.")
-        await use_patient_secret(store)
         yield store
 
 

@@ -21,6 +21,7 @@ from workers.cli.app import (
     existing_store,
     exit_code,
     site_settings,
+    store_of_any_age,
 )
 from workers.cli.output import counted, print_json, progress_bar, say, say_folded
 from workers.cli.status import queues_of, show_reconciliation
@@ -86,12 +87,13 @@ def _show_trail(trail: Verified) -> None:
 async def backup(file: Annotated[Path, Parameter(help="A new file. It contains patient data.")], /) -> None:
     """Copy the SQLite database to a new file. Everything can run meanwhile.
 
+    The database may be from any release, so you can copy it before `pmp migrate`.
     For PostgreSQL, this names the command to use instead.
     """
     settings = site_settings()
     if is_postgres(settings.store.get_secret_value()):
         raise WrongUse(_POSTGRES)
-    async with existing_store(settings) as store:
+    async with store_of_any_age(settings) as store:
         assert isinstance(store, SqliteStore)
         with progress_bar("Copying the database"):
             await store.backup(file)

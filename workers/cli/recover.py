@@ -11,11 +11,11 @@ from store.contract import Transaction
 from store.messaging import outbox
 from store.operations import paused
 from workers.bootstrap import processor_of
-from workers.cli.app import AsJson, broker_url, existing_store, moment_of, site_settings
+from workers.cli.app import AsJson, broker_url, moment_of, site_settings, store_of_any_age
 from workers.cli.output import counted, pointer, print_json, progress_bar, say
 from workers.consuming.deferred import DeferredProcessor
 from workers.consuming.journal import Replay
-from workers.factory import now, operator_of
+from workers.factory import now, operator_of, use_patient_secret
 from workers.scheduling.scheduler import Scheduler
 
 _PAUSED_FOR = "pmp recover"
@@ -38,8 +38,9 @@ async def recover(
     url = broker_url(settings)
     begins_at = moment_of(since, settings.programme.zone, option="--since") if since else None
     operator = operator_of(settings)
-    async with existing_store(settings) as store:
+    async with store_of_any_age(settings) as store:
         await store.migrate()  # the backup may be older than the last upgrade
+        await use_patient_secret(store)
         pauses = await store.read(paused.pauses)
         was_cut_off = any((one.part, one.why) == ("mail", _PAUSED_FOR) for one in pauses)
         await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
