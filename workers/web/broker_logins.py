@@ -81,7 +81,9 @@ class BrokerLogins:
     def __init__(
         self, amqp_url: str, sealing_key: SealingKey | None = None, *, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        self._url = URL(amqp_url)
+        self._url = URL(amqp_url).update_query(auth="plain")
+        """RabbitMQ must check the client's password, also if the workers log in by certificate (``auth=external``).
+        Their certificate then only opens the TLS connection, which a broker may refuse without one."""
         self._sealing_key = sealing_key
         self._clock = clock
         self._known: dict[tuple[str, str], _Connection] = {}
@@ -112,7 +114,11 @@ class BrokerLogins:
         known = self._known.get(login)
         if known is None:
             raise BrokerAway("The connection to RabbitMQ was lost.")
-        await known.publisher.connect()
+        try:
+            await known.publisher.connect()
+        except Misconfigured:  # the connection was lost, and the password is no longer right
+            self._known.pop(login, None)
+            raise _refused() from None
         if wait := self._sending.wait_seconds(known.publisher.user):
             raise TooMany("This user sends too many messages.", wait_seconds=wait)
         self._sending.count(known.publisher.user)
@@ -129,7 +135,7 @@ class BrokerLogins:
         try:
             await publisher.connect()
         except Misconfigured:
-            raise NotAuthorised("RabbitMQ refuses this user or password.", code="login_refused") from None
+            raise _refused() from None
         except BrokerAway:
             self._failed.take_back(network)
             raise
@@ -168,6 +174,10 @@ def _network(address: str) -> str:
         return address
 
 
+def _refused() -> NotAuthorised:
+    return NotAuthorised("RabbitMQ refuses this user or password.", code="login_refused")
+
+
 def _login(authorization: str) -> tuple[str, str]:
     scheme, _, encoded = authorization.partition(" ")
     try:
@@ -176,6 +186,9 @@ def _login(authorization: str) -> tuple[str, str]:
         colon = user = password = ""
     if scheme.lower() != "basic" or not colon or not user:
         raise NotAuthorised("Log in with your broker user (HTTP Basic).", code="login_missing")
+    # aiormq would send "guest" for an empty password. A zero byte separates the parts of a login (RFC 4616).
+    if not password or "\0" in user + password:
+        raise NotAuthorised("The password is empty, or the login contains a zero byte.", code="login_refused")
     if (user, password) == ("guest", "guest"):  # RabbitMQ has this login at first, but only for its own machine
         raise NotAuthorised("The first login of RabbitMQ cannot be used here.", code="login_refused")
     return user, password

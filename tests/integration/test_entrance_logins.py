@@ -1,0 +1,56 @@
+"""Only RabbitMQ's check of the client's own password opens the HTTP API and FHIR (rule 61)."""
+
+from __future__ import annotations
+
+import json
+import uuid
+from urllib.parse import quote, urlsplit
+
+import pytest
+
+from messages.errors import NotAuthorised
+from tests.helpers.servers import ask_management
+from tests.integration.test_entrance import basic
+from workers.web.broker_logins import BrokerLogins
+
+PASSWORD = "é p%41+:@/?#[]\\&auth=external"
+
+
+@pytest.fixture
+def user(rabbitmq, amqp_url):
+    """Provide a broker user with odd characters in its name."""
+    name = f"Ñ %2F+@/#{uuid.uuid4().hex}"
+    path, vhost = quote(name, safe=""), urlsplit(amqp_url).path
+    ask_management(rabbitmq, "PUT", f"/api/users/{path}", json.dumps({"password": PASSWORD, "tags": ""}).encode())
+    ask_management(rabbitmq, "PUT", f"/api/permissions{vhost}/{path}", b'{"configure":"","write":".*","read":".*"}')
+    yield name
+    ask_management(rabbitmq, "DELETE", f"/api/users/{path}")
+
+
+@pytest.fixture
+async def logins(amqp_url):
+    """Provide the logins of a site whose workers log in by certificate."""
+    opened = BrokerLogins(f"{amqp_url}?auth=external&auth=EXTERNAL")
+    yield opened
+    await opened.close()
+
+
+async def test_the_password_counts_exactly_as_it_was_typed(logins, user):
+    assert (await logins.publisher(basic(user, PASSWORD), "127.0.0.1")).user == user
+    for wrong in ("", f"{PASSWORD}\0", PASSWORD.replace("%41", "A")):
+        with pytest.raises(NotAuthorised):
+            await logins.publisher(basic(user, wrong), "127.0.0.1")
+
+
+async def test_an_empty_password_is_not_the_default_of_the_library(logins, rabbitmq, user):
+    ask_management(rabbitmq, "PUT", f"/api/users/{quote(user, safe='')}", b'{"password": "guest", "tags": ""}')
+    with pytest.raises(NotAuthorised):
+        await logins.publisher(basic(user, ""), "127.0.0.1")
+
+
+async def test_a_changed_password_is_refused_when_the_connection_is_lost(logins, rabbitmq, user):
+    publisher = await logins.publisher(basic(user, PASSWORD), "127.0.0.1")
+    ask_management(rabbitmq, "PUT", f"/api/users/{quote(user, safe='')}", b'{"password": "another", "tags": ""}')
+    await publisher.close()
+    with pytest.raises(NotAuthorised):
+        await logins.publisher(basic(user, PASSWORD), "127.0.0.1")
