@@ -11,13 +11,15 @@ services:
       RABBITMQ_DEFAULT_VHOST: pmp
     ports: ["127.0.0.1:5672:5672"]
     volumes: ["rabbitmq:/var/lib/rabbitmq"]
-    healthcheck: { test: rabbitmq-diagnostics -q check_port_connectivity, interval: 10s, retries: 30 }
+    # As root the check could create the Erlang cookie first, and then the server cannot read it.
+    healthcheck: { test: gosu rabbitmq rabbitmq-diagnostics -q check_port_connectivity, interval: 10s, retries: 30 }
 
   postgres:
     image: docker.io/library/postgres:17
     environment: { POSTGRES_USER: pmp, POSTGRES_PASSWORD: "${PASSWORD:?}", POSTGRES_INITDB_ARGS: --lc-collate=C }
     volumes: ["postgres:/var/lib/postgresql/data"]
-    healthcheck: { test: pg_isready -U pmp, interval: 5s, retries: 30 }
+    # Over TCP, because the image first runs a temporary server on the Unix socket.
+    healthcheck: { test: pg_isready -h 127.0.0.1 -U pmp, interval: 5s, retries: 30 }
 
   topology: &pmp
     build: { context: ., dockerfile: Containerfile }

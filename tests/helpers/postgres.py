@@ -20,7 +20,8 @@ from workers.local.private import Node, Say, private_node
 
 IMAGE = "postgres:15"
 PORT = 5432
-TLS_REQUEST = b"\x00\x00\x00\x08\x04\xd2\x16\x2f"  # PostgreSQL frontend/backend protocol, SSLRequest
+ENVIRONMENT = {"POSTGRES_USER": "pmp", "POSTGRES_HOST_AUTH_METHOD": "trust", "POSTGRES_INITDB_ARGS": "--lc-collate=C"}
+STARTUP = b"\0\3\0\0user\0pmp\0database\0postgres\0\0"  # PostgreSQL frontend/backend protocol, StartupMessage
 
 
 @dataclass(frozen=True)
@@ -64,8 +65,7 @@ def postgres_server(say: Say) -> Iterator[Database]:
         say(how)
         yield Database(url, how)
         return
-    trust = {"POSTGRES_USER": "pmp", "POSTGRES_HOST_AUTH_METHOD": "trust"}
-    with container(IMAGE, (PORT,), trust, answers_postgres, say) as box:
+    with container(IMAGE, (PORT,), ENVIRONMENT, answers_postgres, say) as box:
         if box is not None:
             yield Database(f"postgresql://pmp@{box.host}:{box.ports[PORT]}/postgres", f"PostgreSQL: {IMAGE}", box)
             return
@@ -97,11 +97,11 @@ async def _migrate(url: str) -> None:
 
 
 def answers_postgres(host: str, port: int) -> bool:
-    """Return whether a PostgreSQL server answers there. It answers a request for TLS with one letter."""
+    """Return whether a PostgreSQL server takes logins there. While it starts, it answers with an error instead."""
     try:
         with socket.create_connection((host, port), timeout=2) as wire:
-            wire.sendall(TLS_REQUEST)
-            return wire.recv(1) in {b"S", b"N"}
+            wire.sendall((len(STARTUP) + 4).to_bytes(4) + STARTUP)
+            return wire.recv(1) == b"R"
     except OSError:
         return False
 
