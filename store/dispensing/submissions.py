@@ -229,10 +229,10 @@ async def told_nobody(tx: Transaction, *, since: datetime, until: datetime) -> S
 
 
 async def listed(
-    tx: Transaction, *, sender: str = "", status: str = "", before: int = 1 << 62, most: int = 100
+    tx: Transaction, *, sender: str = "", status: str = "", before: int = 1 << 62, most: int = 100, verdict: str = ""
 ) -> Sequence[Row]:
     """Return submissions without their reports, newest first."""
-    return await tx.rows("submissions.listed", sender=sender, status=status, before=before, most=most)
+    return await tx.rows("submissions.listed", sender=sender, status=status, verdict=verdict, before=before, most=most)
 
 
 async def get(tx: Transaction, no: int) -> Row | None:

@@ -139,6 +139,7 @@ SELECT no, sender, transaction_control, status, verdict, version, file_name, bod
     (SELECT count(*) FROM open_errors AS e WHERE e.seq = submissions.seq AND e.corrected_at IS NULL) AS open_errors
 FROM submissions
 WHERE no < :before AND (:sender = '' OR sender = :sender) AND (:status = '' OR status = :status)
+    AND (:verdict = '' OR verdict = :verdict OR (:verdict = 'accepted' AND verdict = 'partly_accepted'))
 ORDER BY no DESC LIMIT :most
 
 -- name: one

@@ -43,12 +43,15 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "lists": ("lists:lists", "Show a list as a portal or a pharmacy reads it: due reviews, open errors, and more."),
         "patients": ("patients:app", "Compare patients who may be one person. Merge them, or undo it."),
         "drugs": ("drugs:app", "Load, list or look up the drugs that must be reported."),
+        "strengths": ("drugs:strengths", "Set the strengths of opioids that are loaded as drugs."),
         "doctor": ("broker:doctor", "Check whether RabbitMQ is set up correctly."),
         "topology": ("broker:topology_app", "Show the queues, exchanges and policies of RabbitMQ, or create them."),
         "publishers": ("broker:publishers_app", "Show who may send which messages."),
         "settings": ("site:settings", "List every setting with its value and meaning."),
         "keys": ("site:app", "Create, list and replace the keys that protect passwords from the portal."),
         "roles": ("site:roles", "List the roles of users: what they need, and what they may do."),
+        "demo": ("checkout:demo", "In a checkout: the same as `make demo`."),
+        "simulate": ("checkout:simulate", "In a checkout: the same as `make simulate`."),
     }
 )
 """For each command the place of its code, and what it does."""

@@ -10,6 +10,7 @@ from typing import Annotated
 from cyclopts import App, Parameter
 
 from handlers.dispensing.drugs import read_drugs
+from handlers.dispensing.strengths import read_strengths, with_strengths
 from messages.errors import Invalid, Permanent
 from messages.identifiers import normalise_ndc
 from store.contract import Transaction
@@ -17,7 +18,7 @@ from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug
 from workers.cli.app import AsJson, DryRun, WrongUse, existing_store, site_settings
 from workers.cli.files import read
-from workers.cli.output import print_json, print_list, say
+from workers.cli.output import hint, print_json, print_list, say
 from workers.factory import now
 
 app = App(name="drugs", help="Load, list or look up the drugs that must be reported.")
@@ -66,6 +67,38 @@ async def load(
         print_json({"loaded": 0 if dry_run else len(entries), "read": len(entries)})
     else:
         say(f"{len(entries)} monitored drugs {'would be ' if dry_run else ''}loaded.")
+
+
+async def strengths(
+    file: Annotated[Path, Parameter(help="A CSV file with the header ndc,ingredient,strength.")],
+    /,
+    *,
+    json: AsJson = False,
+) -> None:
+    """Set the strengths of opioids that are loaded as drugs. If the file has an error, nothing changes.
+
+    A strength is in milligrams, or for fentanyl_patch in micrograms an hour.
+    An NDC without its last 2 digits means all packages of a product.
+
+    Run it after `pmp drugs load`, which replaces the strengths of its drugs.
+    The FDA's directory has the strengths already.
+    """
+    settings = site_settings()
+    lines = StringIO(_text(read(file)).removeprefix("\ufeff"), newline="")
+    given = read_strengths(lines, ndc_digits=settings.programme.ndc_digits)
+    async with existing_store(settings) as store:
+        drugs, unknown = with_strengths({one.ndc: one for one in await store.read(_all)}, given)
+        moment = now()
+        await store.write(lambda tx: store_drugs.put_all(tx, drugs, now=moment))
+    if unknown:
+        hint(
+            f"warning: {len(unknown)} strengths are not stored, because their drugs are not loaded (the first is "
+            f"{unknown[0]}). Run `pmp drugs load`, and then this command again."
+        )
+    if json:
+        print_json({"loaded": len(given) - len(unknown), "not_loaded": unknown})
+    else:
+        say(f"{len(given) - len(unknown)} strengths are loaded.")
 
 
 def _read(files: Sequence[Path], known: dict[str, Drug], ndc_digits: int) -> list[Drug]:

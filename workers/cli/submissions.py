@@ -20,6 +20,7 @@ Report = Mapping[str, object]
 app = App(name="submissions", help="List the files and records that pharmacies sent, and see their reports.")
 
 Outcome = Literal["any", "accepted", "partly_accepted", "refused"]
+Verdict = Literal["any", "accepted", "partly_accepted", "refused", "failed", "zero_report", "test", "void"]
 Number = Annotated[int, Parameter(help="The number from `pmp submissions list`.", validator=POSITIVE)]
 _FIELDS = (
     "no sender transaction_control status verdict version file_name body_bytes received_at seq open_errors".split()
@@ -38,6 +39,7 @@ async def list_(
     *,
     sender: Annotated[str, Parameter(help="Only from this broker user.")] = "",
     status: Annotated[Outcome, Parameter(help="Only with this status.")] = "any",
+    verdict: Annotated[Verdict, Parameter(help="Only with this verdict; accepted includes partly_accepted.")] = "any",
     before: Annotated[
         int, Parameter(help="Only smaller numbers, to see the next page.", validator=POSITIVE)
     ] = EVERYTHING,
@@ -48,7 +50,12 @@ async def list_(
     async with existing_store(site_settings()) as store:
         rows = await store.read(
             lambda tx: submissions.listed(
-                tx, sender=sender, status="" if status == "any" else status, before=before, most=most
+                tx,
+                sender=sender,
+                status="" if status == "any" else status,
+                verdict="" if verdict == "any" else verdict,
+                before=before,
+                most=most,
             )
         )
     print_list(

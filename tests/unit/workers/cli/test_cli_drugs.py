@@ -99,3 +99,43 @@ def test_rule_44_a_later_load_replaces_whole_or_not_at_all(
     assert load("III", "NAME") == 0
     known = json.loads(pmp("drugs", "list", "--json")[1])
     assert (len(known), {one["schedule"] for one in known}) == (len(rows), {"III"})
+
+
+def test_strengths_reach_products_and_packages_and_unknown_drugs_are_named(pmp, tmp_path):
+    (tmp_path / "drugs.csv").write_text(
+        "ndc,name,schedule,class,monitoring,for_animals,ingredient,strength,form\n"
+        "999010001,Plain,II,opioid,over_48_hours,yes,,,tablet\n"
+        "99901000101,Plain,II,opioid,over_48_hours,yes,,,tablet\n"
+        "99901000201,Patch,II,opioid,over_48_hours,yes,,,\n"
+        "999010003,Mixed,II,opioid,over_48_hours,yes,hydrocodone/acetaminophen,10/325 mg,tablet\n"
+    )
+    (tmp_path / "strengths.csv").write_text(
+        "ndc,ingredient,strength\n99901000102,oxycodone,30\n999010001,oxycodone,5\n999010002,fentanyl_patch,25\n"
+        "999010003,hydrocodone,10\n999010009,morphine,15\n"
+    )
+    pmp("drugs", "load", "drugs.csv")
+    code, out, err = pmp("strengths", "strengths.csv", "--json")
+    assert (code, json.loads(out), "999010009" in err) == (0, {"loaded": 4, "not_loaded": ["999010009"]}, True)
+    for ndc, contains in {
+        "99901000101": "oxycodone 5 mg tablet",
+        "99901000102": "oxycodone 30 mg tablet",
+        "99901000199": "oxycodone 5 mg tablet",
+        "99901000201": "fentanyl 25 mcg/h",
+        "99901000301": "hydrocodone/acetaminophen 10/325 mg tablet",
+    }.items():
+        assert contains in pmp("drugs", "show", ndc)[1]
+
+
+@pytest.mark.parametrize(
+    ("line", "column"),
+    [
+        ("12,morphine,5", "ndc"),
+        ("999010001,water,5", "ingredient"),
+        ("999010001,morphine", "columns"),
+        *((f"999010001,morphine,{strength}", "strength") for strength in ("0", "nan", "1e999999999", "5 mg")),
+    ],
+)
+def test_a_wrong_strength_is_named(pmp, tmp_path, line, column):
+    (tmp_path / "strengths.csv").write_text(f"ndc,ingredient,strength\n{line}\n")
+    code, _, err = pmp("strengths", "strengths.csv")
+    assert (code, f"line 2, {column}" in err) == (1, True)

@@ -1,0 +1,84 @@
+"""Read strengths of opioids from a CSV, and give them to the monitored drugs (rule 29)."""
+
+from __future__ import annotations
+
+import csv
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from decimal import Decimal, InvalidOperation
+from typing import Final
+
+from handlers.dispensing.ingredients import factors, mme_of_unit
+from messages.errors import FieldFault, Invalid
+from messages.identifiers import NDC_DIGITS, is_digits
+from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
+
+COLUMNS: Final = ("ndc", "ingredient", "strength")
+_LEAST, _MOST = Decimal("0.000001"), Decimal(1_000_000)
+
+
+def read_strengths(lines: Iterable[str], *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:
+    """Return ingredient and strength for each NDC of a CSV with ``COLUMNS``.
+
+    Raises:
+        Invalid: the header or a line is wrong. The error names the line and the column.
+    """
+    rows = csv.reader(lines)
+    try:
+        if tuple(name.strip() for name in next(rows, [])) != COLUMNS:
+            raise _fault(1, "header", f"must be {','.join(COLUMNS)}")
+        return dict(_entry(row, rows.line_num, ndc_digits) for row in rows if row)
+    except csv.Error:
+        raise _fault(rows.line_num, "columns", "a column has no end; is a quotation mark closed?") from None
+
+
+def with_strengths(known: Mapping[str, Drug], strengths: Mapping[str, Composition]) -> tuple[list[Drug], list[str]]:
+    """Return the drugs with their new strengths, and the NDCs that fit no drug. A package goes before its product."""
+    drugs = dict(known)
+    for ndc in strengths.keys() - known.keys():
+        if product := known.get(ndc[:-PACKAGE_DIGITS]):
+            drugs[ndc] = replace(product, ndc=ndc)
+    fitting = {*drugs, *(ndc[:-PACKAGE_DIGITS] for ndc in drugs)}
+    changed = []
+    for ndc, drug in drugs.items():
+        product = known.get(ndc[:-PACKAGE_DIGITS])
+        has_its_own = product is not None and drug.composition.strength not in ("", product.composition.strength)
+        new = strengths.get(ndc) or (None if has_its_own else strengths.get(ndc[:-PACKAGE_DIGITS]))
+        if new is not None:
+            changed.append(replace(drug, composition=_merged(drug.composition, new)))
+    return changed, sorted(strengths.keys() - fitting)
+
+
+def _merged(old: Composition, new: Composition) -> Composition:
+    """Keep the words of the label, such as ``10/325 mg``, if they mean the same amount of the same opioid."""
+    is_same = old.ingredient.partition("/")[0] == new.ingredient and (
+        mme_of_unit(old.ingredient, old.strength) == mme_of_unit(new.ingredient, new.strength)
+    )
+    return old if is_same else new._replace(form=old.form)
+
+
+def _entry(row: list[str], line: int, ndc_digits: int) -> tuple[str, Composition]:
+    if len(row) != len(COLUMNS):
+        raise _fault(line, "columns", f"must have {len(COLUMNS)} columns")
+    ndc, ingredient, strength = (cell.strip() for cell in row)
+    if not is_digits(ndc) or len(ndc) not in (ndc_digits, ndc_digits - PACKAGE_DIGITS):
+        raise _fault(line, "ndc", f"must have {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of a product")
+    if ingredient not in factors():
+        raise _fault(line, "ingredient", f"must be one of {', '.join(sorted(factors()))}")
+    amount = _amount(strength)
+    if amount is None:
+        raise _fault(line, "strength", f"must be a number from {_LEAST} to {_MOST}")
+    opioid = ingredient.removesuffix("_patch")
+    return ndc, Composition(opioid, f"{amount:f} {'mg' if opioid == ingredient else 'mcg/h'}")
+
+
+def _amount(text: str) -> Decimal | None:
+    try:
+        return Decimal(text) if _LEAST <= Decimal(text) <= _MOST else None
+    except InvalidOperation:
+        return None
+
+
+def _fault(line: int, column: str, text: str) -> Invalid:
+    where = f"line {line}, {column}"
+    return Invalid(f"{where}: {text}.", faults=(FieldFault(where, column, text),))
