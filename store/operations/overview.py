@@ -88,6 +88,24 @@ class Status:
 
 
 @dataclass(frozen=True, slots=True)
+class Count:
+    """A number of messages, and the time of the oldest."""
+
+    count: int
+    oldest_at: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class Stock:
+    """All messages and dead letters by state, and the messages that wait."""
+
+    inbox: Mapping[str, Count]
+    dead_letters: Mapping[str, Count]
+    deferred: Count
+    next_due_at: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
 class Violation:
     """A check that failed. ``places`` names the first rows, ``count`` is the number of all."""
 
@@ -176,6 +194,21 @@ async def status(tx: Transaction, now: datetime) -> Status:
         processes=tuple(await flow.processes(tx, since=now - DAY)),
         proof=await proofs.last(tx),
     )
+
+
+async def stock(tx: Transaction) -> Stock:
+    """Return how many messages are where. Unlike ``status``, this reads the whole inbox."""
+    waiting = (await tx.rows("overview.deferred"))[0]
+    return Stock(
+        inbox={row["state"]: _count(row) for row in await tx.rows("inbox.counts")},
+        dead_letters={row["state"]: _count(row) for row in await tx.rows("dead_letters.counts")},
+        deferred=_count(waiting),
+        next_due_at=as_moment(waiting["next_due_at"]) if waiting["next_due_at"] else None,
+    )
+
+
+def _count(row: Row) -> Count:
+    return read(Count, row, count=row["number"])
 
 
 async def causes(tx: Transaction, now: datetime) -> tuple[Cause, ...]:

@@ -21,6 +21,12 @@ SELECT channel, state, count(*) AS number, min(waits_since) AS oldest_at FROM (
         AND NOT (state = 'refused' AND channel = 'answer') LIMIT :most) AS undecided
 ) AS not_sent GROUP BY channel, state ORDER BY oldest_at, channel, state
 
+-- name: deferred
+-- How many messages wait, and when the next is due. One that is behind another in its line has no time of its own.
+SELECT count(*) AS number, min(deferred_at) AS oldest_at, min(CASE WHEN d.in_line = 0 OR NOT EXISTS (
+    SELECT 1 FROM deferred AS e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1) THEN due_at END) AS next_due_at
+FROM deferred AS d
+
 -- name: last_reply
 -- The last reply of the mail server to an e-mail that it did not accept yet.
 SELECT reply FROM outbox WHERE channel = 'mail' AND state = 'due' AND reply IS NOT NULL ORDER BY due_at DESC LIMIT 1

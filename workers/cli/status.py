@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from datetime import datetime
 from typing import Annotated
 
@@ -14,7 +15,7 @@ from messages.errors import BrokerAway, Misconfigured, PmpError
 from store.contract import Transaction
 from store.operations import message_history, overview
 from store.operations.flow import totals
-from store.operations.overview import Cause, Reconciliation, Status
+from store.operations.overview import Cause, Reconciliation, Status, Stock
 from store.reviews import projection_progress
 from workers.broker import queue_depths
 from workers.broker.queue_depths import Depth
@@ -42,16 +43,18 @@ async def status(
     settings = site_settings()
     at = now()
 
-    async def unit(tx: Transaction) -> tuple[Snapshot, int | None]:
+    async def unit(tx: Transaction) -> tuple[Snapshot, int | None, Stock | None]:
         found = await needs.look(tx, settings.programme, at)
-        return found, (await projection_progress.progress(tx)).rebuild_percent
+        percent = (await projection_progress.progress(tx)).rebuild_percent
+        return found, percent, await overview.stock(tx) if json else None
 
     async with existing_store(settings) as store:
-        snapshot, rebuild_percent = await store.read(unit)
+        snapshot, rebuild_percent, stock = await store.read(unit)
     queues, error = await queues_of(settings)
     found = [*_broker_needs(queues, error), *snapshot.needs]
-    if json:
-        print_json(_status_json(snapshot.status, found, queues) | {"rebuild_percent": rebuild_percent})
+    if stock is not None:
+        shown = _status_json(snapshot.status, found, queues) | {"rebuild_percent": rebuild_percent}
+        print_json(shown | _stock_json(stock, snapshot.status.causes))
     else:
         _show_needs(found, is_checked=bool(queues))
         _show_status(snapshot.status, queues, rebuild_percent, everything=everything)
@@ -147,6 +150,14 @@ def _status_json(snapshot: Status, found: Sequence[Need], queues: Sequence[Depth
         "sweeps": snapshot.sweeps,
         "troubles": snapshot.troubles,
         "processes": snapshot.processes,
+    }
+
+
+def _stock_json(stock: Stock, causes: Sequence[Cause]) -> dict[str, object]:
+    return {
+        "inbox": stock.inbox,
+        "deferred": asdict(stock.deferred) | {"next_due_at": stock.next_due_at},
+        "dead_letters": {**stock.dead_letters, "groups": causes},
     }
 
 

@@ -11,6 +11,7 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from handlers.dispensing.parsing import file_rules
+from messages.answer import Answer
 from messages.asap.reader import check_file
 from messages.codec import Limits
 from messages.errors import PmpError
@@ -69,7 +70,7 @@ async def submit(
                     own_id = message_id or new_message_id()
                     results[place] = {"status": "unknown", "file_name": file.name, "message_id": own_id}
                     answer = await ask_about(publisher, file, body, message_id=own_id, timeout_seconds=timeout_seconds)
-                    results[place] = answer.model_dump(mode="json", exclude_none=True)
+                    results[place] = _as_json(answer)
                     bar.advance()
                     if answer.status != "accepted":
                         code = AT_FAULT
@@ -83,6 +84,13 @@ async def submit(
         if json:
             print_json(results[0] if len(files) == 1 else results)
     return code
+
+
+def _as_json(answer: Answer) -> Report:
+    """Return the answer. Scripts also find the main fields of its report at the top."""
+    report = answer.result or {}
+    names = ("version", "transaction", "verdict", "pharmacies", "faults_total")
+    return {name: report[name] for name in names if name in report} | answer.model_dump(mode="json", exclude_none=True)
 
 
 def _hint_at_the_rest(results: Sequence[Report]) -> None:

@@ -141,6 +141,9 @@ def test_reports_received_before_the_broker_went_away_are_told(
     code, out, err = pmp("submit", *map(str, files), "--json")
     output = json.loads(out)
     assert (code, [one["status"] for one in output]) == (69, states)
+    assert [(one["transaction"], one["result"]["transaction"]) for one in output[:answered]] == [
+        ("T1", "T1")
+    ] * answered
     assert [one["file_name"] for one in output[answered:]] == [file.name for file in files[answered:]]
     assert (
         f"{files[answered].name} may have arrived. Send it again with --message-id {output[answered]['message_id']}"

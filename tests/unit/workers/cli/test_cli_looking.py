@@ -25,8 +25,11 @@ def test_status_as_json(store: Path, pmp: Pmp) -> None:
     assert code == 0
     assert list(shown) == [
         "needs", "queues", "last_day", "outbox", "waiting", "failures", "sweeps", "troubles", "processes",
-        "rebuild_percent",
+        "rebuild_percent", "inbox", "deferred", "dead_letters",
     ]  # fmt: skip
+    assert shown["inbox"]["waiting"]["count"] == shown["deferred"]["count"] == 1
+    assert shown["deferred"]["next_due_at"] > shown["deferred"]["oldest_at"]
+    assert (shown["dead_letters"]["open"]["count"], shown["dead_letters"]["groups"]) == (1, shown["failures"])
     assert [(o["channel"], o["state"], o["count"]) for o in shown["outbox"]] == [("event", "due", 1)]
     assert [(one["kind"], one["count"], one["code"]) for one in shown["waiting"]] == [
         ("ticket.opened", 1, "account_unknown")
