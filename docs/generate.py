@@ -1,10 +1,15 @@
-"""Write the tables in `docs/` from the code. Run `make docs`. With `--check` it only names the files that are out of date."""
+"""Write the tables in `docs/` and the files in `deploy/api/` from the code. Run `make docs`.
+
+With `--check` it only names the files that are out of date.
+"""
 
 from __future__ import annotations
 
 import inspect
+import json
 import re
 import sys
+import tomllib
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
@@ -20,6 +25,7 @@ from messages.ticket import TicketOpened
 from notifier.catalogue import catalogue
 from workers.cli.commands import COMMANDS, EXITS
 from workers.setting_descriptions import fields, shown
+from workers.specifications import asyncapi, openapi
 from workers.web.guide.problems import problems
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -56,12 +62,23 @@ def main() -> int:
 
 
 def outdated() -> list[tuple[Path, str]]:
-    """Return each document whose tables differ from the code, with its new text."""
+    """Return each document that differs from the code, with its new text."""
     texts = {path: path.read_text("utf-8") for path in sorted(ROOT.glob("docs/**/*.md"))}
     renewed = {
         path: _BLOCK.sub(lambda block: block[1] + TABLES[block[2]]() + block[3], text) for path, text in texts.items()
     }
-    return [(path, text) for path, text in renewed.items() if text != texts[path]]
+    renewed |= _api_files()
+    return [(path, text) for path, text in renewed.items() if text != path.read_text("utf-8")]
+
+
+def _api_files() -> dict[Path, str]:
+    """Return the descriptions for programs. They name the version of this checkout, whichever one is installed."""
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+    files = {}
+    for name, document in {"openapi": openapi(), "asyncapi": asyncapi()}.items():
+        document["info"]["version"] = version
+        files[ROOT / f"deploy/api/{name}.json"] = json.dumps(document, indent=2) + "\n"
+    return files
 
 
 def _table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:

@@ -9,19 +9,15 @@ from typing import Any
 import pytest
 from openapi_spec_validator import validate
 
-from messages.envelope import JSON
 from messages.message import kinds
 from tests.helpers.schema_changes import breaking_changes
-from tests.house.test_tree import ROOT
+from tests.releases import frozen
 from workers.specifications import asyncapi, openapi
 
-PUBLISHED = json.loads((ROOT / "deploy/api/openapi.json").read_text("utf-8"))
 
-
-def models(document: Any) -> list[str]:
-    """Return the names of the schemas of all JSON messages in a document."""
-    bodies = [path["post"]["requestBody"]["content"] for path in document["paths"].values() if "post" in path]
-    return [body[JSON]["schema"]["$ref"].rpartition("/")[2] for body in bodies if JSON in body]
+def models(schemas: Any) -> list[str]:
+    """Return the names of all JSON messages that have one of these schemas."""
+    return [model.__name__ for model in kinds().values() if model.__name__ in schemas]
 
 
 def test_openapi_is_valid_and_describes_every_kind() -> None:
@@ -42,12 +38,12 @@ def test_every_reference_in_asyncapi_leads_somewhere() -> None:
     assert document["channels"].keys() - {"answers", "events"} == kinds().keys()
 
 
-def test_no_message_of_the_published_description_is_refused_now() -> None:
+@pytest.mark.parametrize("release", frozen.RELEASES, ids=lambda release: release.name)
+def test_no_message_of_a_release_is_refused_now(release: Any) -> None:
     """If a change must break senders, give the kind a new version: see docs/adding-a-message.md."""
-    now = openapi()
-    assert PUBLISHED["paths"].keys() <= now["paths"].keys()
-    schemas = now["components"]["schemas"]
-    assert breaking_changes(PUBLISHED["components"]["schemas"], schemas, models(PUBLISHED)) == []
+    released = frozen.document(release, "schemas.json")
+    assert "TicketOpened" in models(released)
+    assert breaking_changes(released, openapi()["components"]["schemas"], models(released)) == []
 
 
 @pytest.mark.parametrize(

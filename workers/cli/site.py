@@ -18,6 +18,7 @@ from messages.errors import Misconfigured
 from workers.cli.app import AsJson, WrongUse, own_settings, site_settings, warn
 from workers.cli.output import hint, print_json, print_list, say
 from workers.factory import now
+from workers.local.site_file import running_site
 from workers.setting_descriptions import described
 
 
@@ -29,7 +30,7 @@ def settings(*, json: AsJson = False) -> None:
     found = own_settings()
     columns = {"variable": "name", "from": "source", "value": "value", "meaning": "meaning"}
     print_list("Settings", described(found), columns, json=json)
-    warn(found)
+    warn(running_site(found))
 
 
 app = App(name="keys", help="Create, list and replace the keys that protect passwords on their way from the portal.")

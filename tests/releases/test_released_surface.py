@@ -1,0 +1,55 @@
+"""What a release offered is still there, and nothing that it offered demands more now."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.helpers.site import SEALING_KEY
+from tests.releases.frozen import lines
+from tests.releases.printed import printed_keys
+from tests.releases.surface import public_surface
+from tests.unit.workers.cli.conftest import pmp, site
+
+__all__ = ["pmp", "site"]
+
+ADVICE = "Somebody relies on this. Keep the old name as an alias, and make what is new optional."
+
+
+def breaks(released, today):
+    """Return the offers that are gone, and the new demands of released things."""
+    gone = {line for line in released - today if " needs " not in line}
+    demanded = {line for line in today - released if " needs " in line and line.partition(" needs ")[0] in released}
+    return sorted(gone | demanded)
+
+
+def test_the_public_surface_only_grows():
+    assert breaks(lines("names.txt"), public_surface()) == [], ADVICE
+
+
+@pytest.mark.parametrize(
+    ("today", "found"),
+    [
+        ({"pmp pause", "pmp pause --why", "pmp pause --until", "pmp rate", "pmp rate needs --stars"}, []),
+        ({"pmp pause", "pmp pause --reason"}, ["pmp pause --why"]),
+        ({"pmp pause", "pmp pause --why", "pmp pause needs --until"}, ["pmp pause needs --until"]),
+    ],
+)
+def test_a_lost_name_and_a_new_demand_are_noticed(today, found):
+    assert breaks({"pmp pause", "pmp pause --why", "pmp pause needs --why"}, today) == found
+
+
+@pytest.fixture
+def printed(site, pmp, rabbitmq, amqp_url, monkeypatch):
+    """Return the keys that the commands print."""
+    monkeypatch.setenv("PMP_AMQP_URL", amqp_url)
+    monkeypatch.setenv("PMP_MANAGEMENT_URL", rabbitmq.management_url)
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({"k1": SEALING_KEY}))
+    monkeypatch.setenv("PMP_PUBLISHERS", json.dumps({"portal": ["*"]}))
+    monkeypatch.setenv("PMP_SPEAKS_FOR", json.dumps({"portal": ["applicants"]}))
+    return printed_keys(site, pmp)
+
+
+def test_commands_print_the_released_json_keys(printed):
+    assert sorted(lines("json_keys.txt") - printed) == [], ADVICE
