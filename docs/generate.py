@@ -10,7 +10,7 @@ import json
 import re
 import sys
 import tomllib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from handlers.help_desk import tickets
@@ -29,9 +29,7 @@ from workers.specifications import asyncapi, openapi
 from workers.web.guide.problems import problems
 
 ROOT = Path(__file__).resolve().parents[1]
-PACKAGES = ("messages", "store", "notifier", "handlers", "workers")
 _BLOCK = re.compile(r"(<!-- table: ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)
-_RULES = re.compile(r"\b[Rr]ules? ((?:\d+(?:–\d+)?)(?:(?:, | and )\d+(?:–\d+)?)*)")
 _SETTING_TOPICS = {
     "Broker and database": "AMQP|MANAGEMENT|STORE|UNVERIFIED",
     "Keys": "(AUDIT|SEALING|REPORT)_KEY",
@@ -169,15 +167,6 @@ def _refusals() -> str:
     )
 
 
-def _rules() -> str:
-    code, tests = places_of_rules(*PACKAGES), places_of_rules("tests")
-    known = [int(number) for number in re.findall(r'id="rule-(\d+)"', (ROOT / "docs/rules.md").read_text("utf-8"))]
-    return _table(
-        ["rule", "code", "tests"],
-        [(str(rule), _links(code.get(rule, [])), _links(tests.get(rule, []))) for rule in known],
-    )
-
-
 def _needs() -> str:
     """Return an entry for each need. People look for its name, so that is the heading."""
     entries = []
@@ -185,33 +174,6 @@ def _needs() -> str:
         steps = "\n".join(f"{place}. {step}" for place, step in enumerate(one.steps, 1))
         entries.append(f"### `{name}`\n**{one.title}. Act {one.urgency}.** {one.when}\n\n{steps}\n")
     return "\n".join(entries)
-
-
-def places_of_rules(*folders: str) -> dict[int, list[str]]:
-    """Return the files that name each rule."""
-    places: dict[int, list[str]] = {}
-    for folder in folders:
-        for path in _files(folder):
-            for rule in sorted(set(rules_named(path.read_text("utf-8")))):
-                places.setdefault(rule, []).append(str(path.relative_to(ROOT)))
-    return places
-
-
-def rules_named(text: str) -> Iterator[int]:
-    """Yield the number of every rule that a text names: "rule 21", "rules 1–3", "rules 70, 74" or ``test_rule_21_…``."""
-    yield from map(int, re.findall(r"\btest_r(?:ule_)?(\d+)_", text))
-    for match in _RULES.finditer(" ".join(text.replace("#", " ").split())):
-        for part in re.findall(r"\d+(?:–\d+)?", match[1]):
-            first, _, last = part.partition("–")
-            yield from range(int(first), int(last or first) + 1)
-
-
-def _links(paths: Sequence[str]) -> str:
-    return ", ".join(f"[{Path(path).name}](../{path})" for path in paths)
-
-
-def _files(folder: str) -> list[Path]:
-    return sorted((ROOT / folder).rglob("*.py"))
 
 
 def _source(example: Callable[..., object]) -> str:
@@ -229,7 +191,6 @@ TABLES: dict[str, Callable[[], str]] = {
     "sweeps": _sweeps,
     "emails": _emails,
     "refusals": _refusals,
-    "rules": _rules,
     "example-model": lambda: _source(TicketOpened),
     "example-handler": lambda: _source(tickets.opened),
 }

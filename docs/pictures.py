@@ -1,4 +1,4 @@
-"""Take the pictures of the console in operations.md: ``python -m docs.pictures``. They show a made-up site at 3 a.m."""
+"""Take the pictures of the console in the runbook: ``python -m docs.pictures``. They show a made-up site at 3 a.m."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@
 * ``@every(minutes=5)`` does the same every few minutes. The function finds everything that is due, so a missed run loses nothing.
 * ``ChoreSweep`` deletes old rows once a day, in many short transactions.
 
-The name of the function is the name of the sweep. Its docstring appears in ``docs/operations.md``.
+The name of the function is the name of the sweep. Its docstring appears in ``docs/reference/jobs.md``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Alarms for Prometheus. The console and docs/operations.md explain each need and its first steps.
+# Alarms for Prometheus. The console and docs/operations/runbook.md explain each need and its first steps.
 groups:
   - name: pmp
     rules:

@@ -62,7 +62,7 @@ class Cluster:
     management: Management = field(default_factory=lambda: Management(_MANAGEMENT_URL, "pmp"))
 
     async def start(self) -> None:
-        """Start everything in the order that ``docs/operations.md`` gives."""
+        """Start everything in the order that ``docs/operations/high-availability.md`` gives."""
         for node in self.rabbitmq.values():
             node.start()
         first, standby = self.postgres.values()

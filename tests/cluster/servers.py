@@ -1,4 +1,4 @@
-"""The servers of the cluster, set up as ``docs/operations.md`` says."""
+"""The servers of the cluster, set up as ``docs/operations/high-availability.md`` says."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from tests.cluster.machines import DISK, Machine
 
 PASSWORD = "only-for-this-test"
 AWAY = (OSError, TimeoutError, asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError)
-OPERATIONS = Path(__file__).parents[2] / "docs" / "operations.md"
+OPERATIONS = Path(__file__).parents[2] / "docs" / "operations" / "high-availability.md"
 _FIRST_USER = f"default_vhost = pmp\ndefault_user = pmp\ndefault_pass = {PASSWORD}\ndisk_free_limit.absolute = 50MB\n"
 
 
 def documented(file: str) -> str:
-    """Return the content of a configuration file as ``docs/operations.md`` shows it."""
+    """Return the content of a configuration file as the guide shows it."""
     return OPERATIONS.read_text().partition(f"```\n# {file}\n")[2].partition("```")[0]
 
 

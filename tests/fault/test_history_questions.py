@@ -46,7 +46,10 @@ async def site(file_site: Site, monkeypatch: pytest.MonkeyPatch) -> Site:
 
 
 async def test_scenario_11(site: Site) -> None:
-    """A worker is killed between commit and answer. The portal repeats the message: the same report; one request stands."""
+    """A worker is killed between commit and answer. The portal repeats the message: the same report; one request stands.
+
+    The request is committed before its answer leaves (rule 109).
+    """
     key = make_key()
     message = HistoryRequested(
         request_id="P-1", requester="D0", is_current_patient=True, patient=ROBIN,
@@ -73,6 +76,7 @@ async def test_scenario_13(site: Site, rabbitmq: Broker) -> None:
     """Many answered requests. Broker files, outbox, inbox, dead letters and logs are searched: no patient name, no drug.
 
     One question is not encrypted for the workers, and its name is found in the broker's files. So the search works.
+    No answer is stored in these places (rule 110).
     """
     await site.start("worker", "relay")
     async with Publisher(site.amqp_url, app_id="portal", sealing_key=_sealing_key(site)) as portal:

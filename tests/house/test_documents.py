@@ -1,17 +1,94 @@
-"""The documents agree with the code."""
+"""The documents agree with the code, and every link into them or out of them arrives."""
 
 from __future__ import annotations
 
+import ast
 import re
+from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
-from docs.generate import PACKAGES, TABLES, outdated, places_of_rules, rules_named
+import pytest
+
+from docs.generate import TABLES, outdated
+from handlers.needs import HELP
 from tests.house.test_tree import ROOT, committed
+from workers.cli.commands import COMMANDS
+from workers.setting_descriptions import fields
+from workers.web.console.app import ROUTES
+from workers.web.guide.problems import problems
+
+README, RULES = ROOT / "README.md", ROOT / "docs/rules.md"
+WITHOUT_TEST = {87}
+"""The rules of which the page says that no test shows them."""
+
+_RULES = re.compile(r"\b[Rr]ules? ((?:\d+(?:–\d+)?)(?:(?:, | and )\d+(?:–\d+)?)*)")
+_FUNCTION = re.compile(r"\[`(\w+)`\]\(\.\./([\w/]+\.py)\)")
+
+
+def prose(page: Path) -> str:
+    return re.sub(r"```.*?```", "", page.read_text("utf-8"), flags=re.DOTALL)
+
+
+def anchors(page: Path) -> set[str]:
+    """Return the ids on a page. Those of headings are made as GitHub makes them."""
+    text = prose(page)
+    headings = re.findall(r"^#+ (.*)", text, re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", one.lower()).replace(" ", "-") for one in headings} | set(
+        re.findall(r'<a id="([^"]+)"', text)
+    )
+
+
+def links(page: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the file and the anchor of each link that stays in the project."""
+    for link in re.findall(r"\]\((?!https?:)([^)]+)\)", prose(page)):
+        path, _, anchor = link.partition("#")
+        yield (page.parent / path).resolve() if path else page, anchor
+
+
+def arrives(path: Path, anchor: str) -> bool:
+    return path.exists() and (not anchor or anchor in anchors(path))
+
+
+def rules_named(text: str) -> Iterator[int]:
+    """Yield the number of every rule that a text names, alone, in a list or range, or in the name of a test."""
+    yield from map(int, re.findall(r"\btest_r(?:ule_)?(\d+)_", text))
+    for match in _RULES.finditer(" ".join(text.replace("#", " ").split())):
+        for part in re.findall(r"\d+(?:–\d+)?", match[1]):
+            first, _, last = part.partition("–")
+            yield from range(int(first), int(last or first) + 1)
+
+
+def known_rules() -> list[int]:
+    return sorted(map(int, re.findall(r'id="rule-(\d+)"', RULES.read_text("utf-8"))))
+
+
+@cache
+def functions(path: str) -> dict[str, str]:
+    """Return the docstring of each function in a file."""
+    nodes = ast.walk(ast.parse((ROOT / path).read_text("utf-8")))
+    return {
+        one.name: ast.get_docstring(one) or ""
+        for one in nodes
+        if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)
+    }
+
+
+def has_code(cell: str) -> bool:
+    found = _FUNCTION.fullmatch(cell)
+    return bool(found) and not found[2].startswith("tests/") and found[1] in functions(found[2])
+
+
+def has_test(rule: int, cell: str) -> bool:
+    """Return whether the cell links to a test function that names the rule in its own name or docstring."""
+    found = _FUNCTION.fullmatch(cell)
+    if not found or not found[1].startswith("test_") or found[1] not in functions(found[2]):
+        return False
+    return rule in rules_named(f"{found[1]} {functions(found[2])[found[1]]}")
 
 
 def test_generated_tables_are_up_to_date() -> None:
-    """`make docs` writes them."""
-    assert outdated() == []
+    assert [path.name for path, _ in outdated()] == [], "Run `make docs`."
 
 
 def test_every_table_is_in_a_document() -> None:
@@ -22,30 +99,92 @@ def test_every_table_is_in_a_document() -> None:
 
 def test_every_rule_that_is_named_exists() -> None:
     """Code and tests name only rules that docs/rules.md explains."""
-    known = {int(number) for number in re.findall(r'id="rule-(\d+)"', (ROOT / "docs/rules.md").read_text("utf-8"))}
     named = {rule for path in committed("*.py") for rule in rules_named(path.read_text("utf-8"))}
-    assert named <= known
+    assert named <= set(known_rules())
 
 
-def test_every_rule_that_is_built_has_code_and_tests() -> None:
-    """README.md promises this for the rules 1 to 75. The later ones are about patient history."""
-    text = (ROOT / "docs/rules.md").read_text("utf-8")
-    built = {rule for rule in map(int, re.findall(r'id="rule-(\d+)"', text)) if rule <= 75}
-    assert (built - places_of_rules(*PACKAGES).keys(), built - places_of_rules("tests").keys()) == (set(), set())
+def test_every_rule_has_a_function_and_a_test() -> None:
+    rows = re.findall(r"^\| (\d+) \| (.*) \| (.*) \|$", RULES.read_text("utf-8"), re.MULTILINE)
+    advice = "Correct the table at the end of docs/rules.md."
+    assert [int(rule) for rule, _, _ in rows] == known_rules(), advice
+    assert [rule for rule, code, _ in rows if not has_code(code)] == [], advice
+    assert {int(rule) for rule, _, test in rows if not has_test(int(rule), test)} == WITHOUT_TEST, advice
 
 
-def test_the_readme_shows_the_example_that_a_test_runs() -> None:
-    """``tests/integration/test_examples.py`` runs it."""
+@pytest.mark.parametrize(
+    "cell",
+    [
+        pytest.param("[`test_that_is_gone`](../tests/house/test_documents.py)", id="no such test"),
+        pytest.param("[`test_every_table_is_in_a_document`](../tests/house/test_documents.py)", id="another subject"),
+        pytest.param("[`register`](../handlers/registration/applicant.py)", id="no test"),
+    ],
+)
+def test_a_mention_elsewhere_is_no_test_of_a_rule(cell: str) -> None:
+    """Each of these files names rule 1."""
+    assert not has_test(1, cell)
+
+
+def test_the_quickstart_shows_the_example_as_it_is() -> None:
     code = (ROOT / "examples/open_ticket.py").read_text("utf-8").partition('"""\n\n')[2]
-    assert code in (ROOT / "README.md").read_text("utf-8")
+    assert code in (ROOT / "docs/quickstart.md").read_text("utf-8")
 
 
-def test_every_link_leads_to_a_file() -> None:
-    """Links between documents and to tests do not break."""
-    broken = [
-        (path.name, link)
-        for path in (ROOT / "README.md", *ROOT.glob("docs/**/*.md"))
-        for link in re.findall(r"\]\(([^)#]+)", path.read_text("utf-8"))
-        if not link.startswith("http") and not Path(path.parent / link).exists()
-    ]
+def test_every_link_arrives_at_its_file_and_anchor() -> None:
+    broken = [(page.name, *link) for page in committed("*.md") for link in links(page) if not arrives(*link)]
     assert broken == []
+
+
+def test_a_missing_file_or_anchor_is_noticed(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text("# A (first) `b_c`\n```\n# code\n```\n[1](#a-first-b_c) [2](#code) [3](gone.md) [4](page.md#a)")
+    assert [arrives(*link) for link in links(page)] == [True, False, False, False]
+
+
+def test_every_page_is_at_most_two_clicks_from_the_readme() -> None:
+    reached = {README}
+    for _ in range(2):
+        reached |= {path for page in reached for path, _ in links(page) if path.suffix == ".md"}
+    assert set(committed("*.md")) - reached == set()
+
+
+def test_every_page_that_code_names_exists() -> None:
+    """Errors, e-mail templates, console pages, alarms, scripts and comments name a page by its path in the project."""
+    files = [path for path in committed() if path.suffix not in {".md", ".png"} and "releases" not in path.parts]
+    named = {
+        (path.name, page, anchor)
+        for path in files
+        for page, anchor in re.findall(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", path.read_text("utf-8", "replace"))
+    }
+    assert named
+    assert [one for one in named if not arrives(ROOT / one[1], one[2])] == []
+
+
+def test_every_alarm_and_help_link_has_an_entry_in_the_runbook() -> None:
+    """Alarms and on-call e-mails name a need. The console links to /help/NEED."""
+    files = committed("workers/web/console", "deploy/prometheus/rules.yml", "deploy/grafana", "notifier/templates")
+    text = "".join(path.read_text("utf-8") for path in files)
+    named = set(re.findall(r'(?:/help/|\bneed=\\?")([a-z_]+)', text))
+    assert named
+    assert named <= HELP.keys() <= anchors(ROOT / "docs/operations/runbook.md")
+
+
+def test_every_fixed_link_of_the_console_has_a_route() -> None:
+    routes = [re.sub(r"\{[^}]*\}", "[^/]+", path) for method, path, _, _ in ROUTES if method == "GET"]
+    text = "".join(path.read_text("utf-8") for path in committed("workers/web/console/templates"))
+    linked = set(re.findall(r'<a [^>]*href="(/[\w/-]*)["?#]', text)) - {"/sign-in"}  # it is added with a provider
+    assert linked
+    assert [link for link in linked if not any(re.fullmatch(route, link) for route in routes)] == []
+
+
+def test_every_code_with_a_page_is_in_the_reference() -> None:
+    """The `type` of an HTTP error links to /problems/CODE."""
+    listed = re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/reference/errors.md").read_text("utf-8"), re.MULTILINE)
+    assert set(listed) == problems().keys()
+
+
+def test_documents_name_only_commands_and_settings_that_exist() -> None:
+    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md"))
+    assert set(re.findall(r"(?:`|^ {4}|^)pmp ([a-z-]{2,})\b", text, re.MULTILINE)) <= COMMANDS.keys()
+    settings = {f"PMP_{name.upper()}" for name in fields()} | {"PMP_SETTINGS_FILE", "PMP_PRIVATE_RABBITMQ"}
+    settings |= set(re.findall(r"^\| `(PMP_PROGRAMME__\w+)`", (ROOT / "docs/reference/settings.md").read_text(), re.M))
+    assert set(re.findall(r"\bPMP_\w*[A-Z]\b", text)) - settings == set()

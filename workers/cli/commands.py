@@ -1,4 +1,4 @@
-"""Every command and every exit code. The help and ``docs/operations.md`` show these texts."""
+"""Every command and every exit code. The help and ``docs/reference/cli.md`` show these texts."""
 
 from __future__ import annotations
 

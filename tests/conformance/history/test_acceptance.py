@@ -51,7 +51,7 @@ def fills_of(answer: HistoryAnswer) -> int:
 
 
 async def test_scenario_1(office: Office) -> None:
-    """Robin Example has 12 fills. Dr. Ada Sample asks by names and birth date: 12 fills; a review counts."""
+    """Robin Example has 12 fills. Dr. Ada Sample asks by names and birth date: 12 fills; a review counts (rule 105)."""
     await office.fills("Robin", "Example", "1980-01-31", 12)
     await office.read_all()
     answer = await office.ask("ADA", "Robin", "Example", "1980-01-31")
@@ -71,7 +71,7 @@ async def test_scenario_2(office: Office) -> None:
 
 
 async def test_scenario_3(office: Office) -> None:
-    """The twins Alex and Alice Example. Alex is asked for: only Alex's fills; Alice is named as similar."""
+    """The twins Alex and Alice Example. Alex is asked for: only Alex's fills; Alice is named as similar (rule 85)."""
     await office.fills("Alex", "Example", "2001-02-03", 2)
     await office.fills("Alice", "Example", "2001-02-03", 3)
     await office.read_all()
@@ -102,7 +102,7 @@ async def test_scenario_4(office: Office) -> None:
 
 
 async def test_scenario_5(office: Office) -> None:
-    """Sam Newman has no fills. Dr. Sample asks, prescribes, and the fill arrives next day: no review is missed."""
+    """Sam Newman has no fills. Dr. Sample asks, prescribes, and the fill arrives next day: no review is missed (rule 106)."""
     office.now -= timedelta(days=1)
     asked_on = office.now.date()
     answer = await office.ask("ADA", "Sam", "Newman", "1966-06-06")
@@ -116,7 +116,7 @@ async def test_scenario_5(office: Office) -> None:
 
 
 async def test_scenario_6(office: Office) -> None:
-    """Lee Clerk is Dr. Sample's delegate. The link ends: the next request is disallowed.
+    """Lee Clerk is Dr. Sample's delegate. The link ends: the next request is disallowed (rules 95, 114).
 
     Earlier ones stay in Dr. Sample's history.
     """
@@ -144,7 +144,7 @@ async def investigator(office: Office) -> None:
 
 
 async def test_scenario_7(office: Office) -> None:
-    """Trooper Kim Case has an active case. An administrator approves January to June: only those fills, without MME."""
+    """Trooper Kim Case has an active case. An administrator approves January to June: only those fills, without MME (rule 96)."""
     await investigator(office)
     await office.fills("Robin", "Example", "1980-01-31", 12)
     await office.defer("KIM", "Robin", "Example", "1980-01-31", request_id="P-KIM", case_number="C-1")
@@ -186,7 +186,7 @@ async def test_scenario_8(office: Office) -> None:
 
 
 async def test_scenario_12(office: Office) -> None:
-    """A report of last year. A fill is revised and the drug table reloaded: reopening gives the same SHA-256."""
+    """A report of last year. A fill is revised and the drug table reloaded: reopening gives the same SHA-256 (rule 112)."""
     await office.fills("Robin", "Example", "1980-01-31", 3)
     first = await office.ask("ADA", "Robin", "Example", "1980-01-31", request_id="P-1")
     await office.fills("Robin", "Example", "1980-01-31", 2)
@@ -209,7 +209,7 @@ async def test_scenario_14(office: Office) -> None:
 async def test_an_unfinished_search_does_not_say_that_there_are_no_fills(
     office: Office, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """After a large file, the patient may be among the records that are not read yet."""
+    """After a large file, the patient may be among the records that are not read yet (rule 81)."""
     monkeypatch.setattr("store.history.fills.UNREAD_MAX", 1)
     await office.fills("Kim", "Other", "1966-06-06", 3)
     answer = await office.ask("ADA", "Sam", "Newman", "1966-06-06")

@@ -104,7 +104,7 @@ async def test_rule_102_a_long_list_ends_with_a_whole_day(office: Office, monkey
 
 
 async def test_scenario_9(office: Office) -> None:
-    """A subpoena. Administrator Jo Office asks for a pharmacy, with that reason: the report; no conduct case."""
+    """A subpoena. Administrator Jo Office asks for a pharmacy, with that reason: the report; no conduct case (rule 100)."""
     await office.fills(*ROBIN, 2)
     answer = await listed(office, "JO", pharmacy="ab1234563", reason="A subpoena.")
     assert len(prescriptions(answer)) == 2

@@ -66,7 +66,7 @@ async def bring_month(store: Store) -> None:
 
 
 async def test_rule_88_a_report_answers_what_a_doctor_asks(store: Store) -> None:
-    """It says what is active today, which danger there is now, which fills caused it, and whom to call."""
+    """It says what is active today, which danger there is now, which fills caused it, and whom to call (rule 92)."""
     await bring_month(store)
     await projected(store)
     found = await report(store)
@@ -137,10 +137,12 @@ async def test_the_written_forms_of_a_patient_are_named(store: Store) -> None:
 
 
 async def test_a_patient_without_fills_has_a_report(store: Store) -> None:
-    """It has no fills, and carries the notices."""
+    """It has no fills, and carries the notices (rules 91, 103)."""
     await store.migrate()
     found = await report(store)
     assert (found.fills, found.patient, len(found.notices)) == ((), None, 2)
+    assert "does not warrant" in found.notices[0]
+    assert "Do not hand it over" in found.notices[1]
 
 
 async def test_more_fills_than_a_report_holds_are_refused(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:

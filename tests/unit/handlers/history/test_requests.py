@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from datetime import date, timedelta
 from typing import Any
 
@@ -9,6 +10,7 @@ import pytest
 from pydantic import ValidationError
 
 from messages.history import AnswerKey, HistoryPersonChosen, Period
+from store.history import releases, requests
 from tests.helpers.histories import Office
 from tests.helpers.people import DELEGATE, OFFICER, PRESCRIBER, open_account
 from tests.helpers.records import NOW
@@ -47,7 +49,7 @@ async def office(bench: Bench) -> Office:
 async def test_bad_input_is_refused_with_its_field(
     office: Office, person: tuple[str, str, str], fields: dict[str, Any], refused: tuple[str, str | None]
 ) -> None:
-    """Nothing is searched, and the refusal is stored without the patient."""
+    """Nothing is searched, and the refusal is stored without the patient (rule 80)."""
     refusal = await office.refused("ADA", *person, **fields)
     assert (refusal.code, refusal.field) == refused
     assert not {"Robin", "Example", "1980-01-31"} & set(refusal.text.split())
@@ -119,3 +121,24 @@ async def test_a_veterinarian_finds_animals_only(office: Office) -> None:
     assert (await office.ask("VET", "Rex", "Example", "2019-01-01")).outcome == "complete"
     assert (await office.ask("VET", *ROBIN)).outcome == "no-data"
     assert (await office.ask("ADA", "Rex", "Example", "2019-01-01")).outcome == "no-data"
+
+
+async def test_rule_84_the_list_and_the_choice_are_stored(office: Office) -> None:
+    await office.fills("Robert", "Example", "1980-01-31")
+    await office.fills("Roberta", "Example", "1980-01-31")
+    listed = await office.ask("ADA", "Bob", "Example", "1980-01-31")
+    await office.choose("ADA", listed, 2)
+    stored = await office.store.read(lambda tx: requests.get(tx, listed.request_id))
+    (_, first), (chosen, second) = json.loads(stored.persons)
+    assert {json.loads(one)["first_name"] for one in (first, second)} == {"ROBERT", "ROBERTA"}
+    assert await office.store.read(lambda tx: releases.patients(tx, listed.request_id)) == [chosen]
+
+
+async def test_rule_86_a_search_neither_creates_nor_merges_patients(office: Office) -> None:
+    """Not even if the user chooses two persons as one."""
+    await office.fills("Robert", "Example", "1980-01-31")
+    await office.fills("Roberta", "Example", "1980-01-31")
+    await office.ask("ADA", "Sam", "Newman", "1966-06-06")
+    await office.choose("ADA", await office.ask("ADA", "Bob", "Example", "1980-01-31"), 1, 2)
+    await office.read_all()
+    assert (await office.count("patient_identities"), await office.count("patient_aliases")) == (2, 0)

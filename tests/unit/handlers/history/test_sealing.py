@@ -14,7 +14,7 @@ ANSWER = '{"outcome": "complete", "patient": "Robin Exämple"}'
 
 
 def test_only_the_key_of_the_question_opens_the_answer() -> None:
-    """A text comes back byte for byte, and the sealed text does not contain it."""
+    """A text comes back byte for byte, and the sealed text does not contain it (rule 108)."""
     key = make_key()
     sealed = seal(ANSWER, read_public_key(public_part(key)))
     assert open_sealed(sealed, key) == ANSWER

@@ -77,7 +77,7 @@ def test_rule_54_continuous_and_prolonged(supplies: list[Treatment], continuous:
     ("schedules", "days"), [("II II", 90), ("IV III", 90), ("V V", 365), ("V IV", 90), ("II V", 90)]
 )
 def test_rules_52_53_schedule_v_alone_is_reviewed_once_a_year(schedules: str, days: int) -> None:
-    """Any record of Schedule II–IV in the course makes it 90 days."""
+    """Any record of Schedule II–IV in the course makes it 90 days (rules 52, 53)."""
     (one,) = join(supply(n * 200, 190, schedule=name) for n, name in enumerate(schedules.split()))
     assert due_on(one) == on(days)
 
@@ -121,6 +121,12 @@ def test_rule_51_a_review_in_the_window_before(days_supply: int, reviewed: list[
     """More than a 72-hour supply needs a review on the date written or the day before."""
     course = with_reviews(supply(0, days_supply), [on(day) for day in reviewed], POLICY)
     assert course.missed == (on(0) if missed else "")
+
+
+def test_rule_107_refills_of_one_prescription_miss_one_review() -> None:
+    fills = [course_of("P", record(day)._replace(written_on=on(0)), "IV", POLICY) for day in (0, 30, 60)]
+    (course,) = join(fills)
+    assert with_reviews(course, [], POLICY).missed == on(0)
 
 
 def test_rule_54_records_can_be_added_in_any_order() -> None:
