@@ -29,6 +29,12 @@ PMP = (sys.executable, "-c", "import sys; from workers.cli import main; sys.exit
 END_SECONDS = 20
 
 
+@pytest.fixture(autouse=True)
+def _no_docker(monkeypatch, tmp_path):
+    """Use the private node. In Docker each site would leave a volume behind."""
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none")
+
+
 def environment(folder: Path, **more: str) -> dict[str, str]:
     ours = {name: value for name, value in os.environ.items() if name == "PMP_PRIVATE_RABBITMQ" or name[:4] != "PMP_"}
     return ours | {"PYTHONPATH": str(ROOT), "TMPDIR": str(folder)} | more
