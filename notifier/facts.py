@@ -133,8 +133,10 @@ def _day(value: object, where: str) -> str:
         return text
 
 
-def brief(day: str) -> str:
-    """Return a day without its weekday and year, for subjects: "December 1"."""
+def brief(day: str | None) -> str:
+    """Return a day without its weekday and year, for subjects: "December 1". A missing day gives no text."""
+    if day is None:
+        return ""
     parts = day.split(", ")
     return parts[1] if len(parts) == 3 else day
 

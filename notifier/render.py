@@ -17,6 +17,7 @@ from messages.errors import Misconfigured, UnknownKind
 from notifier.address import Sender, mailbox
 from notifier.catalogue import LIST, Template, catalogue
 from notifier.compose import Composer
+from notifier.earlier_facts import in_present_form
 from notifier.facts import check_facts, one_line, tables_of, without_optional
 from notifier.mime import Attachment, body, named_mailbox, shortened, unstructured, wrapped
 from notifier.pages import pages
@@ -146,6 +147,7 @@ class Renderer:
         """
         template = self.template(notice.name)
         recipient = mailbox(notice.recipient)
+        notice = _in_present_form(notice)
         facts = check_facts(template.facts, notice.facts, portal_url=self._sender.portal_url)
         subject = shortened(self._composer.subject(template, facts))
         frame = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
@@ -166,7 +168,7 @@ class Renderer:
         """Return the notice that lists these. Its other facts come from the last one."""
         last = notices[-1]
         template = self.template(self.template(last.name).listed_in)
-        rows = [self._row(one) for one in notices]
+        rows = [self._row(_in_present_form(one)) for one in notices]
         facts = dict(last.facts)
         for fact in template.facts:
             if fact.name == LIST:
@@ -182,6 +184,10 @@ class Renderer:
         button = _BUTTON.search(text)
         link = button[0] if button else self._sender.portal_url
         return {**notice.facts, "title": self._composer.subject(template, facts), "opening": opening, "link": link}
+
+
+def _in_present_form(notice: Notice) -> Notice:
+    return replace(notice, facts=in_present_form(notice.name, notice.facts))
 
 
 @dataclass(frozen=True, slots=True)
