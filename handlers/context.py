@@ -147,3 +147,5 @@ class PrepareContext:
     received_at: datetime
     snapshot: Any
     """The result of the handler's ``read_first`` function."""
+    is_from_before_upgrade: bool = False
+    """Whether an earlier release received the message. Its secrets may have the old sealing."""

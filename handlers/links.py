@@ -14,11 +14,10 @@ from dataclasses import dataclass, field
 
 from pydantic import JsonValue
 
-from handlers.secrets import SealBroken, Vault
+from handlers.secrets import LINK_MARK, SealBroken, Vault
 from messages.errors import Invalid
 
 _BYTES = 32  # 256 bits cannot be guessed
-_MARK = "link\0"  # put before the secret, so that the text cannot be used as the secret of a message
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +33,7 @@ def new_link(vault: Vault, page: str, link_id: str = "") -> Link:
     """Make a link to a page of the portal. The secret is in the fragment of the address, which no server logs."""
     link_id = link_id or secrets.token_hex(12)
     secret = secrets.token_urlsafe(_BYTES)
-    sealed = vault.sealing_key.encrypt(_MARK + secret)
+    sealed = vault.sealing_key.encrypt(LINK_MARK + secret)
     return Link(link_id, {"path": f"{page}/{link_id}", "sealed": sealed}, hash_of(secret))
 
 
@@ -61,6 +60,6 @@ def _opened(name: str, value: JsonValue, vault: Vault) -> JsonValue:
     if not isinstance(value, dict) or value.keys() != {"path", "sealed"}:
         return value
     try:
-        return f"{value['path']}#{vault.decrypt(str(value['sealed'])).removeprefix(_MARK)}"
+        return f"{value['path']}#{vault.decrypt(str(value['sealed'])).removeprefix(LINK_MARK)}"
     except SealBroken as broken:
         raise Invalid(f"The link {broken}.", field=f"facts.{name}") from None

@@ -22,14 +22,19 @@ class Publishers:
     Args:
         allowed: broker user → kinds, by name, or as ``registration.*``, or ``*``.
         speaks_for: broker user → groups. An empty list means nobody.
+        legacy: broker users who may still use the old sealing, and queues for answers that RabbitMQ named.
 
     Raises:
         Misconfigured: a pattern names no kind, or the groups of a user are missing.
     """
 
     def __init__(
-        self, allowed: Mapping[str, Collection[str]], speaks_for: Mapping[str, Collection[str]] | None = None
+        self,
+        allowed: Mapping[str, Collection[str]],
+        speaks_for: Mapping[str, Collection[str]] | None = None,
+        legacy: Collection[str] = (),
     ) -> None:
+        self.legacy = frozenset(legacy)
         for user, patterns in allowed.items():
             if user == UNKNOWN_SENDER:
                 raise Misconfigured(f"PMP_PUBLISHERS: {user} is no broker user: RabbitMQ does not check it.")
@@ -76,7 +81,11 @@ class Publishers:
                 "The property user_id is missing. Set it to your broker user (rule 61).", field="user_id"
             )
         if not self._may_send(envelope.sender, envelope.kind):
-            raise NotAuthorised("This sender may not send messages of this kind (rule 61).", field="type")
+            raise NotAuthorised(
+                "This sender may not send messages of this kind (rule 61). "
+                f"The setting PMP_PUBLISHERS says what the broker user {envelope.sender} may send.",
+                field="type",
+            )
 
     def check_person(self, sender: str, message: Message) -> None:
         """Check that the sender may speak for the person who acts in this message.
@@ -89,7 +98,11 @@ class Publishers:
         field = message.acting
         group = message.acted_by[field]
         if not self._may_speak_for(sender, group):
-            raise NotAuthorised(f"This sender may not speak for {group.replace('_', ' ')} (rule 61).", field=field)
+            raise NotAuthorised(
+                f"This sender may not speak for {group.replace('_', ' ')} (rule 61). "
+                f"The setting PMP_SPEAKS_FOR says for whom the broker user {sender} may speak.",
+                field=field,
+            )
 
     def _may_speak_for(self, user: str, group: str) -> bool:
         return group == "anyone" or group in self._speaks_for.get(user, ())

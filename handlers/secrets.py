@@ -3,6 +3,9 @@
 A box contains a JSON object, so that a portal in any language can make one:
 ``{"sender": "portal", "kind": "account.login_attempted", "message_id": "4711", "sealed_at": 1781533200, "secret": "…"}``.
 ``sender`` is the broker user. ``sealed_at`` is in seconds since 1970 (UTC). The secret is valid in this message only.
+
+In the old sealing, a box contains the ``message_id``, a zero byte and the secret. Whoever records such a box can send it again as
+another broker user, in another kind of message and at any time. So it is opened only where the caller allows it.
 """
 
 from __future__ import annotations
@@ -26,6 +29,8 @@ from messages.envelope import Envelope
 from messages.errors import Misconfigured
 
 _HASHES_AT_ONCE = 2  # each hash needs 64 MiB, and many logins at once must not use up the memory
+LINK_MARK = "link\0"
+"""Stands before the secret of a link in the outbox, so that its box cannot be used as the secret of a message."""
 
 
 class Contents(BaseModel):
@@ -51,8 +56,23 @@ class SealingKey:
     key_id: str
     public_key: bytes = field(repr=False)
 
-    def seal(self, secret: str, *, sender: str, kind: str, message_id: str, sealed_at: datetime) -> str:
-        """Seal a secret for one message of one broker user."""
+    def seal(
+        self,
+        secret: str,
+        *,
+        sender: str | None = None,
+        kind: str | None = None,
+        message_id: str,
+        sealed_at: datetime | None = None,
+    ) -> str:
+        """Seal a secret for one message of one broker user.
+
+        With ``message_id`` alone, the result has the old sealing. Workers accept it only from ``PMP_LEGACY_PUBLISHERS``.
+        """
+        if sender is None and kind is None and sealed_at is None:
+            return self.encrypt(f"{message_id}\0{secret}")
+        if sender is None or kind is None or sealed_at is None:
+            raise TypeError("seal() needs sender, kind and sealed_at together")
         contents = Contents(sender=sender, kind=kind, message_id=message_id, sealed_at=sealed_at, secret=secret)
         return self.encrypt(contents.model_dump_json())
 
@@ -84,14 +104,19 @@ class Vault:
             return SealingKey(key_id, bytes(key.public_key))
         raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS); `pmp keys new` makes one.")
 
-    def open(self, sealed: str, envelope: Envelope) -> Contents:
+    def open(self, sealed: str, envelope: Envelope, *, old_sealing_at: datetime | None = None) -> Contents:
         """Return the secret that was sealed for this message, and when it was sealed.
 
+        ``old_sealing_at`` allows the old sealing. Such a box has no time, so it counts as sealed at this moment.
+
         Raises:
-            SealBroken: unknown key, damaged box, or sealed for another message.
+            SealBroken: unknown key, damaged box, sealed for another message, or an old sealing that is not allowed.
         """
+        text = self.decrypt(sealed)
+        if "\0" in text and not text.startswith(LINK_MARK):  # JSON never contains a zero byte
+            return _in_old_sealing(text, envelope, old_sealing_at)
         try:
-            contents = Contents.model_validate_json(self.decrypt(sealed))
+            contents = Contents.model_validate_json(text)
         except ValidationError:
             raise SealBroken("holds no JSON object with sender, kind, message_id, sealed_at and secret") from None
         for name in ("sender", "kind", "message_id"):
@@ -158,6 +183,20 @@ class Vault:
     @cached_property
     def _hash_of_nobody(self) -> str:
         return self.hash(secrets.token_urlsafe(32))
+
+
+def _in_old_sealing(text: str, envelope: Envelope, sealed_at: datetime | None) -> Contents:
+    if sealed_at is None:
+        raise SealBroken(
+            "has the old sealing: it holds no JSON object. Seal it as `pmp keys public --help` says, "
+            "or ask the operator to name this broker user in PMP_LEGACY_PUBLISHERS"
+        )
+    message_id, _, secret = text.partition("\0")
+    if message_id != envelope.message_id:
+        raise SealBroken("was sealed for another message: its message_id differs")
+    return Contents(
+        sender=envelope.sender, kind=envelope.kind, message_id=message_id, sealed_at=sealed_at, secret=secret
+    )
 
 
 def new_private_key() -> bytes:

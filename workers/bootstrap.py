@@ -77,7 +77,7 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         )
         threads = stack.enter_context(ThreadPoolExecutor(max_workers=2, thread_name_prefix="prepare"))
         wake_signal, stopping = WakeSignal(), asyncio.Event()
-        private_answers = PrivateAnswers(settings.amqp_url.get_secret_value())
+        private_answers = PrivateAnswers(settings.amqp_url.get_secret_value(), legacy=settings.legacy_publishers)
         stack.push_async_callback(private_answers.close)
         processor = replace(
             processor_of(settings, store, threads), wake=wake_signal.send, send_privately=private_answers.send
@@ -216,7 +216,7 @@ async def _relay_tasks(
     )  # fmt: skip
     publish = OutboxPublisher(
         store, settings.amqp_url.get_secret_value(), now,
-        leased_by=settings.machine, lease_seconds=settings.lease_seconds,
+        leased_by=settings.machine, lease_seconds=settings.lease_seconds, legacy=settings.legacy_publishers,
     )  # fmt: skip
     stack.push_async_callback(publish.close)
     waiting = DeferredProcessor(processor, settings.lease_seconds, watchdog.limit)

@@ -75,7 +75,7 @@ def programme_of(settings: Settings) -> Programme:
         settings.administrators,
         settings.submitters,
         roles=load_roles(settings.roles_file),
-        publishers=Publishers(settings.publishers, settings.speaks_for),
+        publishers=Publishers(settings.publishers, settings.speaks_for, settings.legacy_publishers),
         audit_keys=settings.keys_of_audit(),
         report_keys=settings.keys_of_reports(),
         on_call=settings.on_call,

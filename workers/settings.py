@@ -118,7 +118,7 @@ class Settings(WebSettings):
     submitters: dict[str, str] = Field(
         default_factory=dict,
         description="For each broker user the address for reports on its files (rule 47). Reports of others go to the "
-        "administrators.",
+        'contact of each registered pharmacy. The key "*" names an address for reports that would reach nobody.',
     )
     publishers: dict[str, tuple[str, ...]] = Field(
         default_factory=dict,
@@ -129,6 +129,11 @@ class Settings(WebSettings):
         default_factory=dict,
         description='For each broker user the groups of people for whom it may send messages (rule 61), such as {"portal": '
         '["applicants"]}. The groups are applicants, account_holders, supervisors and administrators.',
+    )
+    legacy_publishers: tuple[str, ...] = Field(
+        (),
+        description='Broker users that may still use two unsafe forms, such as ["portal"]: secrets sealed with the message_id '
+        "alone, and queues for answers that RabbitMQ named (amq.gen-…). Remove a user when its program is updated.",
     )
     audit_key: SecretStr = Field(
         SecretStr(""),

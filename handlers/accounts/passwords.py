@@ -80,8 +80,10 @@ class CheckedPassword:
 
 def open_sealed(sealed: str, field: str, context: PrepareContext) -> Contents:
     """Return a secret in clear text. It must never be stored. Refuse a secret that cannot be opened."""
+    programme, envelope = context.programme, context.envelope
+    may_be_old = context.is_from_before_upgrade or envelope.sender in programme.publishers.legacy
     try:
-        return context.programme.vault.open(sealed, context.envelope)
+        return programme.vault.open(sealed, envelope, old_sealing_at=context.received_at if may_be_old else None)
     except SealBroken as broken:
         raise Refuse(f"{field}_not_readable", f"The {field} {broken}.", field=field) from None
 

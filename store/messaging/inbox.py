@@ -92,3 +92,9 @@ async def set_attempts(tx: Transaction, envelope: Envelope, count: int) -> None:
 async def forget_attempts(tx: Transaction, envelope: Envelope) -> None:
     """Delete the number of attempts, because the message has an outcome."""
     await tx.run("inbox.forget_attempts", sender=envelope.sender, message_id=envelope.message_id)
+
+
+async def last_before_upgrade(tx: Transaction) -> int:
+    """Return the number of the last message that a release before 0.2.0 received, or 0."""
+    row = await tx.row("inbox.last_before_upgrade")
+    return 0 if row is None else int(row["last_seq"])

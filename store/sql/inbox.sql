@@ -56,3 +56,6 @@ DELETE FROM attempts WHERE sender = :sender AND message_id = :message_id
 -- name: counts
 -- How many messages are in each state, and the time of the oldest.
 SELECT state, count(*) AS number, min(received_at) AS oldest_at FROM inbox GROUP BY state ORDER BY state
+
+-- name: last_before_upgrade
+SELECT last_seq FROM earlier_messages

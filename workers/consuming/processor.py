@@ -25,7 +25,7 @@ from handlers.registry import handlers
 from messages.codec import Limits, decode, unpacked_size
 from messages.envelope import Envelope
 from messages.errors import Permanent
-from messages.message import Message
+from messages.message import Message, sealed_fields
 from store.contract import Store, Transaction
 from store.messaging import deferred, inbox
 from store.messaging.inbox import Claimed
@@ -85,9 +85,9 @@ class Processor:
 
     async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
         """Do the slow work before the transaction. Messages are prepared one at a time, so other queues get a thread, too."""
-        return [await self._prepare_one(envelope, attempt.received_at) for envelope in attempt.envelopes]
+        return [await self._prepare_one(envelope, attempt) for envelope in attempt.envelopes]
 
-    async def _prepare_one(self, envelope: Envelope, received_at: datetime) -> PreparedMessage:
+    async def _prepare_one(self, envelope: Envelope, attempt: Attempt) -> PreparedMessage:
         try:
             envelope = open_body(envelope, self.programme.vault)  # it is sealed if an operator replays it
             message = await self._in_thread(self._decode, envelope) if _is_large(envelope) else self._decode(envelope)
@@ -98,11 +98,17 @@ class Processor:
             return PreparedMessage(envelope, message)
         read_first = handler.read_first
         snapshot = None if read_first is None else await self.store.read(lambda tx: read_first(tx, message))
-        context = PrepareContext(envelope, self.programme, self.clock(), received_at, snapshot)
+        is_earlier = await self._has_secret_from_before_upgrade(message, attempt)
+        context = PrepareContext(envelope, self.programme, self.clock(), attempt.received_at, snapshot, is_earlier)
         prepared = await self._in_thread(handler.prepare, message, context)
         if isinstance(prepared, Refuse):
             return PreparedMessage(envelope, message, decision=prepared)
         return PreparedMessage(envelope, message, prepared)
+
+    async def _has_secret_from_before_upgrade(self, message: Message, attempt: Attempt) -> bool:
+        if attempt.deferred is None or not sealed_fields(type(message)):
+            return False
+        return attempt.deferred.seq <= await self.store.read(inbox.last_before_upgrade)
 
     def _decode(self, envelope: Envelope) -> Message:
         self.programme.publishers.check(envelope)

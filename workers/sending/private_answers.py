@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from urllib.parse import unquote, urlsplit
 
 import aio_pika
+import structlog
 
 from messages.answer import ANSWER_KIND
 from messages.envelope import JSON, Envelope
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
 from workers.sending.publish import why_refused
+
+log = structlog.get_logger("pmp.sending")
 
 _EXPIRES_SECONDS = 30  # after this time the sender no longer waits
 _PUBLISH_SECONDS = 5.0
@@ -19,7 +23,8 @@ _PUBLISH_SECONDS = 5.0
 class PrivateAnswers:
     """Sends answers over its own connection, which it opens when it needs it. A lost answer is not sent again."""
 
-    def __init__(self, amqp_url: str) -> None:
+    def __init__(self, amqp_url: str, *, legacy: Collection[str] = ()) -> None:
+        self._legacy = legacy
         self._user = unquote(urlsplit(amqp_url).username or "guest")
         self._channel = PublishingChannel(amqp_url, name="pmp private answers", confirms=False)
 
@@ -30,7 +35,8 @@ class PrivateAnswers:
             BrokerAway: RabbitMQ does not answer.
             PermissionError: ``reply_to`` names the queue of another user.
         """
-        if why_not := why_refused(envelope.reply_to, envelope.sender):
+        if why_not := why_refused(envelope.reply_to, envelope.sender, is_legacy=envelope.sender in self._legacy):
+            log.warning("not_published", kind=envelope.kind, reason=why_not)
             raise PermissionError(why_not)
         message = aio_pika.Message(
             answer.encode(),

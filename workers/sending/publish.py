@@ -8,7 +8,7 @@ commit only adds waiting time.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
@@ -20,7 +20,7 @@ from aio_pika.exceptions import AMQPError, ChannelPreconditionFailed, DeliveryEr
 from messages.envelope import JSON
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store
-from store.messaging import outbox
+from store.messaging import inbox, outbox
 from store.messaging.outbox import Channel, LeasedMessage, SendingOutcome
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
@@ -33,6 +33,7 @@ log = structlog.get_logger("pmp.sending")
 _LEASED_MAX = 500
 _CONFIRM_SECONDS = 10.0
 _DIRECT_REPLY = "amq.rabbitmq.reply-to."
+_BROKER_NAMED = "amq.gen-"
 _OURS = "pmp."  # the queues of the workers begin with it
 _CLOSED = "RabbitMQ closed the channel because of one message"
 _FULL = "a queue is full"
@@ -48,11 +49,23 @@ class _Pause(NamedTuple):
 
 
 class OutboxPublisher:
-    """Publishes the events and answers that are due, over its own connection."""
+    """Publishes the events and answers that are due, over its own connection.
+
+    ``legacy`` names the broker users whose answers may go to a queue that RabbitMQ named.
+    """
 
     def __init__(
-        self, store: Store, amqp_url: str, clock: Callable[[], datetime], *, leased_by: str, lease_seconds: float
+        self,
+        store: Store,
+        amqp_url: str,
+        clock: Callable[[], datetime],
+        *,
+        leased_by: str,
+        lease_seconds: float,
+        legacy: Collection[str] = (),
     ) -> None:
+        self._legacy = legacy
+        self._last_before_upgrade: int | None = None
         self._store = store
         self._clock = clock
         self._leased_by = leased_by
@@ -69,6 +82,8 @@ class OutboxPublisher:
         Raises:
             BrokerAway: the messages are due again at once.
         """
+        if self._last_before_upgrade is None:
+            self._last_before_upgrade = await self._store.read(inbox.last_before_upgrade)
         return await self._publish_due("event") + await self._publish_due("answer")
 
     async def _publish_due(self, channel: Channel) -> int:
@@ -123,7 +138,9 @@ class OutboxPublisher:
 
     async def _publish(self, leased: LeasedMessage, exchange: AbstractExchange) -> SendingOutcome:
         is_answer = leased.channel == "answer"
-        why_not = why_refused(leased.destination, leased.sender) if is_answer else None
+        why_not = (
+            why_refused(leased.destination, leased.sender, is_legacy=self._is_legacy(leased)) if is_answer else None
+        )
         if why_not is not None:
             return self._refused(leased, why_not)
         message = _message(leased)
@@ -145,6 +162,10 @@ class OutboxPublisher:
             log.error("publishing_failed", outbox=leased.no, error=type(error).__name__, where=places(error))
             return self._refused(leased, f"it cannot be published: {type(error).__name__}")
         return SendingOutcome(leased.no, "sent", leased.attempts + 1, self._clock(), "confirmed")
+
+    def _is_legacy(self, leased: LeasedMessage) -> bool:
+        is_from_before_upgrade = leased.seq is not None and leased.seq <= (self._last_before_upgrade or 0)
+        return is_from_before_upgrade or leased.sender in self._legacy
 
     def _refused(self, leased: LeasedMessage, why: str) -> SendingOutcome:
         log.warning("not_published", outbox=leased.no, reason=why)
@@ -174,14 +195,19 @@ def _message(leased: LeasedMessage) -> aio_pika.Message:
     )
 
 
-def why_refused(reply_to: str, sender: str) -> str | None:
-    """Return why no answer can go there, or None. A sender may not direct answers to the queue of another user."""
+def why_refused(reply_to: str, sender: str, *, is_legacy: bool = False) -> str | None:
+    """Return why no answer can go there, or None. A sender may not direct answers to the queue of another user.
+
+    The name that RabbitMQ gives to a queue does not tell whose it is. So only a legacy publisher may use one.
+    """
     if reply_to.startswith(_OURS):
         return "reply_to names a queue of the workers"
     if not _is_short(reply_to):
         return "reply_to is too long for AMQP"
     if reply_to == sender or reply_to.startswith((_DIRECT_REPLY, f"{sender}.")):
         return None
+    if reply_to.startswith(_BROKER_NAMED):
+        return None if is_legacy else "reply_to names a queue that RabbitMQ named. PMP_LEGACY_PUBLISHERS allows that"
     return "reply_to names a queue of another user. Its name must begin with the sender's user name and a dot"
 
 
