@@ -1,14 +1,17 @@
 # Each target is deploy/setup and one command; where make is missing, run the two by hand.
-.PHONY: help setup docs demo simulate faults cluster up fuzz test test-rabbitmq4 check bench bundle image clean
+.PHONY: help setup setup-run docs demo simulate faults cluster up fuzz test test-rabbitmq4 check bench bundle image clean
 BIN := .venv/bin
 
 help:  ## this list
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 22
 
-setup:  ## the virtual environment, brought up to date
+setup:  ## the virtual environment with the tools for tests, brought up to date
 	@deploy/setup
 
-demo: setup  ## one day of a small state, and what happened in it: the place to begin
+setup-run:
+	@deploy/setup run
+
+demo: setup-run  ## one day of a small state, and what happened in it: the place to begin
 	@$(BIN)/python -m tests.simulation.demo
 
 simulate: setup  ## a month of a small state, compared with a model of the rules
@@ -20,7 +23,7 @@ faults: setup  ## seeded faults against the real processes; SEEDS=1-1000 and STO
 cluster: setup  ## seven machines that fail one after the other; needs root
 	@$(BIN)/python -m tests.cluster $(ARGS)
 
-up: setup  ## the workers
+up: setup-run  ## the workers
 	@$(BIN)/pmp up
 
 test: setup  ## all tests, on a real RabbitMQ and PostgreSQL
@@ -42,13 +45,14 @@ docs: setup  ## write the tables in docs/ and the broker's definitions from the 
 bench: setup  ## how fast, beside which peers
 	@$(BIN)/python -m bench
 
-fuzz: setup  ## ten minutes' search, guided by coverage, for ASAP files that are handled wrongly
+fuzz:  ## ten minutes' search, guided by coverage, for ASAP files that are handled wrongly
+	@deploy/setup fuzz
 	@$(BIN)/python -m tests.fuzz.guided --seconds 600
 
-bundle: setup  ## dist/pmp-VERSION.tar.gz for servers without Internet, tried in an empty folder
+bundle:  ## dist/pmp-VERSION.tar.gz for servers without Internet, tried in an empty folder
 	@deploy/bundle
 
-image: setup  ## the container image, built with Debian's buildah and without a container engine
+image:  ## the container image, built with Debian's buildah and without a container engine
 	@deploy/build-image
 
 clean:  ## nothing left but what is in git

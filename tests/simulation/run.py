@@ -20,7 +20,6 @@ from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.dispensing import drugs
 from store.operations import audit, overview
-from tests.helpers.console import every_page, site_of
 from tests.helpers.every_row import Tables, every_row
 from tests.helpers.postgres import own_database, postgres_server
 from tests.simulation.checks import Check
@@ -112,6 +111,8 @@ async def _judged(scene: Stage, played: Played, cast: Cast, *, days: int, log: P
 
 async def _pages(scene: Stage, tables: Tables) -> dict[str, str]:
     """Return every page of the console, with all causes, and a message of each kind in each state."""
+    from tests.helpers.console import every_page, site_of  # it needs Playwright, and the demo runs without
+
     causes = {row["cause"] for row in tables["dead_letters"] if row["state"] == "open"}
     messages = {(row["kind"], row["state"]): row["seq"] for row in tables["inbox"]}
     site = site_of(scene.store, scene.site, clock=lambda: scene.clock.now)

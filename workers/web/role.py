@@ -89,7 +89,8 @@ def refuse_open_console(settings: Settings) -> None:
         (is_elsewhere and not issuer, "Operators sign in through an identity provider: set PMP_OIDC_ISSUER."),
         (bool(issuer) and not (settings.oidc_client_id and settings.console_rights and url),
          "With PMP_OIDC_ISSUER, also set PMP_OIDC_CLIENT_ID, PMP_CONSOLE_RIGHTS and PMP_CONSOLE_URL."),
-        (bool(issuer) and find_spec("authlib") is None, "PMP_OIDC_ISSUER needs more libraries: pip install 'pmp[oidc]'."),
+        (bool(issuer) and find_spec("authlib") is None, "PMP_OIDC_ISSUER needs more libraries. In a clone of "
+         "this project, run: pip install '.[oidc]'."),
     ]  # fmt: skip
     if why := [text for is_wrong, text in faults if is_wrong]:
         raise Misconfigured(f"The console cannot be opened to other machines like this. {why[0]}")
