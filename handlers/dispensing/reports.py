@@ -55,7 +55,10 @@ async def mail_reports(
 ) -> None:
     """E-mail the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47)."""
     file = _file(context, file_name, after.report.transaction)
-    for address, own in (await _addressees(context, sources)).items():
+    addressees = await _addressees(context, sources)
+    if not addressees and (fallback := context.programme.submitters.get("*")):
+        addressees = {fallback: range(len(sources))}
+    for address, own in addressees.items():
         confirmed = _confirmed(read, after, own)
         report = _report_on(after.report, own, zero_reports=len(confirmed))
         faults: dict[str, JsonValue] = {

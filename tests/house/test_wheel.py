@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.helpers.first_history import Terminal, get_first_history
+
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("workers", "messages", "handlers", "notifier", "store")
 
@@ -73,3 +75,23 @@ def test_what_the_wheel_installs_works_without_the_tree(installed: Path, tmp_pat
     assert done.returncode == 0, done.stderr[-2000:]
     assert done.stdout.startswith(str(installed))
     assert "OK in the database" in done.stdout
+
+
+@pytest.mark.timeout(600)
+def test_the_installed_package_leads_from_an_empty_folder_to_a_history(installed, tmp_path):
+    """It starts its own broker without a warning. The user's cache is the checkout's, so that nothing is downloaded twice."""
+    cache, desk = tmp_path / "cache", tmp_path / "desk"
+    for folder in (cache, desk, ROOT / ".cache"):
+        folder.mkdir(exist_ok=True)
+    (cache / "pmp").symlink_to(ROOT / ".cache")
+    variables = {name: value for name, value in os.environ.items() if not name.startswith(("PMP_", "PYTHONUNBUFFERED"))}
+    variables |= {"PYTHONPATH": str(installed), "XDG_CACHE_HOME": str(cache), "DOCKER_HOST": f"unix://{tmp_path}/none"}
+    unpack = Terminal(["sh", installed / "workers/local/scripts/unpack-debian"], desk, variables)
+    assert unpack("--cache") == f"{cache / 'pmp'}\n"
+
+    pmp = Terminal([sys.executable, "-P", Path(sys.executable).with_name("pmp")], desk, variables)
+    with pmp.running("up") as said:
+        assert "warning" not in said.lower()
+        get_first_history(pmp, desk / ".local" / "mail")
+        pmp("audit", "verify")
+    assert {file.name for file in (desk / ".local").glob("*-key")} == {"sealing-key", "audit-key", "report-key"}

@@ -124,7 +124,7 @@ def test_a_named_server_is_taken_as_it_is(monkeypatch: pytest.MonkeyPatch) -> No
 def test_without_its_script_a_private_server_is_refused_in_a_sentence(
     monkeypatch: pytest.MonkeyPatch, no_addresses: None, tmp_path: Path
 ) -> None:
-    """An installed package has no deploy folder, and says so."""
+    """The installation is damaged."""
     monkeypatch.setattr(private, "SCRIPTS", tmp_path)
     with (
         pytest.raises(Misconfigured, match="Run from a checkout"),
@@ -142,8 +142,9 @@ def open_folder() -> Iterator[Path]:
 
 
 @pytest.fixture
-def no_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
+def no_addresses(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The environment names no server."""
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none")
     monkeypatch.delenv("PMP_AMQP_URL", raising=False)
     monkeypatch.delenv("PMP_TEST_POSTGRES_URL", raising=False)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import sys
 from collections import Counter
 from datetime import date
 from typing import Annotated
@@ -41,13 +42,21 @@ async def up() -> None:
     """Start everything on this machine. Ctrl-C stops it.
 
     If PMP_AMQP_URL is not set, a private RabbitMQ is started too.
+    A new private site makes its keys in the folder .local.
     """
-    settings = own_settings(level=logging.INFO)
-    warn(settings)
     from workers.local.up import up as start  # noqa: PLC0415 - only this command needs a private RabbitMQ
+    from workers.local.up import with_own_keys  # noqa: PLC0415
 
+    settings = await with_own_keys(own_settings(level=logging.INFO))
+    warn(settings)
     tune_interpreter()
-    await start(settings, say)
+    await start(settings, _say_at_once)
+
+
+def _say_at_once(line: str) -> None:
+    """Print a line without delay, because a script may wait for "Ready" in a file or a pipe."""
+    say(line)
+    sys.stdout.flush()
 
 
 def run() -> None:

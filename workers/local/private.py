@@ -1,4 +1,4 @@
-"""Run a server that ends together with this process, with the scripts ``deploy/private-*``.
+"""Run a server that ends together with this process, with the scripts ``scripts/private-*``.
 
 The script reads a pipe from this process. When this process ends for any reason, the pipe closes and the script stops the server.
 """
@@ -14,10 +14,13 @@ from pathlib import Path
 from typing import Protocol
 
 from messages.errors import Misconfigured
+from workers.local.next_step import names_of_system, next_step
 
 Say = Callable[[str], None]
 
-SCRIPTS = Path(__file__).resolve().parents[2] / "deploy"
+SCRIPTS = Path(__file__).resolve().with_name("scripts")
+SHELL = Path("/bin/sh")
+UNAVAILABLE = 69  # the exit code of a script if this machine lacks the server or a tool
 ANSWERS = frozenset({"ready", "stopped", "killed", "failed"})
 LEAVE_SECONDS = 30  # a server needs a second; a download stops at its next line
 
@@ -107,19 +110,19 @@ def write_private(file: Path, content: str) -> None:
 
 @contextmanager
 def private_node(script: str, say: Say, *, kept: Path | None = None) -> Iterator[PrivateNode]:
-    """Run a private server with ``deploy/<script>`` while the block runs. Its data stay in the folder ``kept``, if given.
+    """Run a private server with ``scripts/<script>`` while the block runs. Its data stay in the folder ``kept``, if given.
 
     Raises:
         Misconfigured: the server cannot run here. The text says what to do.
     """
     path = SCRIPTS / script
     if not path.is_file():
-        raise Misconfigured(
-            f"deploy/{script} is missing in an installed package. Run from a checkout, or set the address of a server."
-        )
+        raise Misconfigured(f"{path} is missing. Run from a checkout, or install the package again.")
+    if not SHELL.is_file():
+        raise _unavailable(script, f"A private server needs {SHELL}.")
     within = [] if kept is None else ["--in", str(kept.resolve())]
-    with subprocess.Popen(  # noqa: S603 - a script of this checkout
-        ["/bin/sh", str(path), *within],
+    with subprocess.Popen(  # noqa: S603 - a script of this package
+        [str(SHELL), str(path), *within],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
@@ -128,8 +131,18 @@ def private_node(script: str, say: Say, *, kept: Path | None = None) -> Iterator
     ) as process:
         try:
             yield PrivateNode(process, say)
+        except Misconfigured as error:
+            _end(process)
+            if process.returncode == UNAVAILABLE:
+                raise _unavailable(script, str(error)) from None
+            raise
         finally:
             _end(process)
+
+
+def _unavailable(script: str, cause: str) -> Misconfigured:
+    """Return the error for a server that cannot be had. For the broker, it has the next step on this system."""
+    return Misconfigured(f"{cause} {next_step(names_of_system())}" if script == "private-rabbitmq" else cause)
 
 
 def _end(process: subprocess.Popen[str]) -> None:

@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
 from handlers.publishers import all_rights
-from messages.errors import Misconfigured
+from workers.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_keys_of_store
 from workers.local.private import write_private
 from workers.local.sample_account import TEST_ACCOUNT
 from workers.settings import Settings
 
 LOCAL = Path(".local")
-SITE_FILE, SEALING_KEY = "env", "sealing-key"
-KEY_ID = "local"
+SITE_FILE = "env"
 _HEADER = """\
 # How to reach the site of `pmp up`. Only you can read this file, because it has a password.
 # In a shell: set -a; . .local/env; set +a     In Node.js: node --env-file=.local/env client.js
@@ -37,7 +35,7 @@ def running_site(settings: Settings, local: Path = LOCAL) -> Settings:
             found |= all_rights(site.get("RABBITMQ_USER", "guest"))
     if not settings.sealing_keys and (local / SEALING_KEY).is_file():
         found["sealing_keys"] = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
-    return settings.model_copy(update=found)
+    return with_keys_of_store(settings, local).model_copy(update=found)
 
 
 @contextmanager
@@ -63,20 +61,6 @@ def site_file(site: Settings, public_key: tuple[str, str], local: Path = LOCAL) 
         yield file
     finally:
         file.unlink(missing_ok=True)
-
-
-def read_sealing_key(file: Path) -> str:
-    """Return the private key that opens sealed passwords.
-
-    Raises:
-        Misconfigured: the file has no valid key.
-    """
-    key, size = file.read_text().strip(), 0
-    with suppress(ValueError):
-        size = len(base64.b64decode(key, validate=True))
-    if size != 32:
-        raise Misconfigured(f"{file} has no valid sealing key. Remove it. The next run makes a new one.")
-    return key
 
 
 def _read(file: Path) -> Mapping[str, str]:

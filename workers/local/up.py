@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import socket
 import sys
 from collections.abc import AsyncIterator
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, nullcontext, suppress
@@ -15,21 +16,21 @@ from urllib.parse import urlsplit
 from pydantic import SecretStr
 
 from handlers.publishers import all_rights
-from handlers.secrets import new_private_key
 from messages.errors import PmpError
+from store.operations import audit
 from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.queue_depths import depths
 from workers.broker.topology import plan
-from workers.local.private import Say, write_private
+from workers.local.keys import KEY_ID, SEALING_KEY, make_key, make_keys_of_store, read_sealing_key, with_keys_of_store
+from workers.local.private import Say
 from workers.local.rabbitmq import private_rabbitmq
 from workers.local.sample_account import add_test_account
-from workers.local.site_file import KEY_ID, LOCAL, SEALING_KEY, read_sealing_key, site_file
+from workers.local.site_file import LOCAL, site_file
 from workers.runtime.process import migrated
 from workers.setting_descriptions import masked
 from workers.settings import Settings
 from workers.web.role import new_link
-from workers.web.serve import bound
 
 Server = TypeVar("Server")
 
@@ -46,6 +47,10 @@ async def up(settings: Settings, say: Say) -> None:
         site = with_free_addresses(placed.model_copy(update={"entrance_listen": entrance}))
         key = factory.programme_of(site).vault.sealing_key
         public_key = (key.key_id, base64.b64encode(key.public_key).decode())
+        if (
+            is_private and site.transport == "folder"
+        ):  # so the first file gets its e-mail before a pharmacy is registered
+            site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
         if is_private:
             async with factory.open_store(site) as store:
                 await add_test_account(store, factory.now())
@@ -60,18 +65,35 @@ async def up(settings: Settings, say: Say) -> None:
         say("Stopping. The last messages are finished first.")
 
 
+async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
+    """Return the settings with the site's keys for audit trail and reports. A new private site makes them now.
+
+    A store that has an audit trail gets no new key, because other processes may use it with the keys that it had.
+    """
+    if not settings.amqp_url.get_secret_value():
+        async with migrated(partial(factory.open_store, settings), settings.store_patience_seconds) as store:
+            if not await store.read(audit.heads):
+                make_keys_of_store(settings, local)
+    return with_keys_of_store(settings, local)
+
+
 def with_free_addresses(settings: Settings) -> Settings:
     """Return the settings with other ports for the web pages if theirs are taken, so that two sites can run here."""
     free = {}
     for name in ("console_listen", "entrance_listen", "health_listen"):
         address: str = getattr(settings, name)
-        if address and (listening := bound(address, name)) is None:
-            listening = bound(f"{address.rpartition(':')[0]}:0", name)
-            if listening is not None:
-                free[name] = f"{address.rpartition(':')[0]}:{listening.getsockname()[1]}"
-        if address and listening is not None:
-            listening.close()
+        host, _, port = address.rpartition(":")
+        if address and _free_port(host, int(port)) is None and (other := _free_port(host, 0)):
+            free[name] = f"{host}:{other}"
     return settings.model_copy(update=free)
+
+
+def _free_port(host: str, port: int) -> int | None:
+    """Return the port if it is free, or for 0 any free one. A taken port is no reason for a warning here."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    with suppress(OSError), socket.create_server((host.strip("[]"), port), family=family) as probe:
+        return int(probe.getsockname()[1])
+    return None
 
 
 @asynccontextmanager
@@ -82,7 +104,7 @@ async def prepared(settings: Settings, say: Say, *, local: Path = LOCAL) -> Asyn
     the next run.
     """
     async with with_broker(settings, say, kept=local / "rabbitmq") as placed:
-        site = with_sealing_key(placed, local / SEALING_KEY)
+        site = with_sealing_key(with_keys_of_store(placed, local), local / SEALING_KEY)
         await declare(site.amqp_url.get_secret_value(), factory.management_of(site), plan())
         async with migrated(partial(factory.open_store, site), site.store_patience_seconds):
             pass  # one process creates the tables
@@ -138,8 +160,7 @@ def with_sealing_key(settings: Settings, file: Path) -> Settings:
     """Return the settings with a sealing key (rule 38). If none is set, it comes from a file, which the first run makes."""
     if settings.sealing_keys:
         return settings
-    with suppress(FileExistsError):
-        write_private(file, base64.b64encode(new_private_key()).decode())
+    make_key(file)
     return settings.model_copy(update={"sealing_keys": {KEY_ID: SecretStr(read_sealing_key(file))}})
 
 

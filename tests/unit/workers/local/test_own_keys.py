@@ -1,0 +1,74 @@
+"""A new private site makes its own keys. Every other site keeps the keys that it had."""
+
+from __future__ import annotations
+
+import os
+import stat
+from pathlib import Path
+
+import pytest
+
+from messages.errors import Misconfigured
+from store.operations import audit
+from tests.helpers.site import SEALING_KEY
+from workers import factory
+from workers.local.site_file import running_site
+from workers.local.up import with_own_keys
+from workers.setting_warnings import cautions
+from workers.settings import load_settings
+
+
+@pytest.fixture(autouse=True)
+def _empty_folder(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    for name in [name for name in os.environ if name.startswith("PMP_")]:
+        monkeypatch.delenv(name)
+
+
+def keys_of(settings):
+    return dict(settings.keys_of_audit().by_id), settings.keys_of_reports()
+
+
+@pytest.mark.parametrize("store", [".local/pmp.db", "elsewhere.db"])
+async def test_a_new_site_has_keys_that_commands_and_the_next_run_find(store):
+    settings = load_settings(store=store)
+    site = await with_own_keys(settings)
+    assert cautions(site) == []
+    assert list(site.keys_of_reports()) == ["local"]
+    assert keys_of(site) == keys_of(running_site(settings)) == keys_of(await with_own_keys(settings))
+    files = list(Path(".local").glob("*-key"))
+    assert len({file.read_text() for file in files}) == 2
+    assert {stat.S_IMODE(file.stat().st_mode) for file in files} == {0o600}
+
+
+async def test_a_site_with_an_audit_trail_gets_no_new_key():
+    settings = load_settings()
+    async with factory.open_store(settings) as store:
+        await store.migrate()
+        entries = [audit.Entry("operator:ana", "pause", "done")]
+        await store.write(lambda tx: audit.append(tx, entries, now=factory.now(), keys=settings.keys_of_audit()))
+    assert keys_of(await with_own_keys(settings)) == keys_of(settings)
+
+
+async def test_a_site_with_its_own_broker_gets_no_key():
+    settings = load_settings(amqp_url="amqp://127.0.0.1/")
+    assert keys_of(await with_own_keys(settings)) == keys_of(settings)
+
+
+async def test_another_site_does_not_take_the_keys_of_the_folder():
+    await with_own_keys(load_settings())
+    other = load_settings(store="other.db", sealing_keys={"k1": SEALING_KEY})
+    assert keys_of(running_site(other)) == keys_of(other)
+
+
+async def test_a_key_that_is_set_later_is_used_and_the_old_one_still_reads():
+    await with_own_keys(load_settings())
+    site = running_site(load_settings(audit_keys={"k2": SEALING_KEY}, report_keys={"k2": SEALING_KEY}))
+    assert list(site.audit_keys) == list(site.report_keys) == ["k2", "local"]
+
+
+async def test_a_damaged_key_is_not_replaced():
+    await with_own_keys(load_settings())
+    Path(".local/report-key").write_bytes(b"\xff")
+    with pytest.raises(Misconfigured, match="report-key"):
+        await with_own_keys(load_settings())

@@ -1,0 +1,57 @@
+"""Say how to get a RabbitMQ on this operating system, when no private one can be started."""
+
+from __future__ import annotations
+
+import json
+import platform
+import shlex
+import sys
+from contextlib import suppress
+
+from handlers.publishers import all_rights
+
+_AGAIN = "Then repeat this command."
+_DOCKER = "Or start Docker, or set PMP_AMQP_URL and PMP_MANAGEMENT_URL to a RabbitMQ that you have."
+_INSTALL_BY_LINUX = {
+    "debian": "Connect this machine to its package mirror, which needs no root. Without a network, ask its administrator to "
+    "run `apt-get install rabbitmq-server` with a local copy of the packages.",
+    "rhel": "Install rabbitmq-server as https://www.rabbitmq.com/docs/install-rpm describes.",
+    "fedora": "Run `sudo dnf install rabbitmq-server util-linux`.",
+    "arch": "Run `sudo pacman -S rabbitmq`.",
+    "suse": "Run `sudo zypper install rabbitmq-server rabbitmq-server-plugins`.",
+}
+_INSTALL_ELSEWHERE = "Install RabbitMQ as https://www.rabbitmq.com/docs/platforms describes, and start it."
+
+
+def names_of_system() -> list[str]:
+    """Return the name of this operating system. For Linux, the distribution and those that it is like come first."""
+    with suppress(OSError):
+        release = platform.freedesktop_os_release()
+        return [release["ID"], *release.get("ID_LIKE", "").split(), sys.platform]
+    return [sys.platform]
+
+
+def next_step(names: list[str]) -> str:
+    """Return what a person must do on the system with these names."""
+    if "win32" in names:
+        return (
+            "PMP Workers needs Linux or macOS. Run `wsl --install -d Debian` in PowerShell. "
+            "Then install and start PMP Workers in that Debian."
+        )
+    if "darwin" in names:
+        return _with_own_broker("Start Docker Desktop. Or run `brew install rabbitmq && brew services start rabbitmq`.")
+    for name in names:
+        if name in _INSTALL_BY_LINUX:
+            return f"{_INSTALL_BY_LINUX[name]} {_AGAIN} {_DOCKER}"
+    return _with_own_broker(f"Start Docker. Or: {_INSTALL_ELSEWHERE}")
+
+
+def _with_own_broker(install: str) -> str:
+    """Add the settings for a newly installed RabbitMQ, whose only user is guest."""
+    variables = {
+        "PMP_AMQP_URL": "amqp://guest:guest@127.0.0.1/",
+        "PMP_MANAGEMENT_URL": "http://guest:guest@127.0.0.1:15672",
+    } | {f"PMP_{name.upper()}": json.dumps(table) for name, table in all_rights("guest").items()}
+    commands = ["rabbitmq-plugins enable rabbitmq_management"]
+    commands += [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
+    return "\n  ".join([f"{install} Without Docker, also run:", *commands]) + f"\n{_AGAIN}"
