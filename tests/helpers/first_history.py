@@ -32,7 +32,7 @@ TP*9~
 TT*FIRST-1*12~
 """
 # CDC's guideline of 2022 counts a mg of oxycodone as 1.5 MME, and one of tramadol as 0.2: 4 × 5 × 1.5 and 2 × 50 × 0.2.
-MME_PER_DAY = {"oxycodone": 30, "tramadol": 20, "alprazolam": None}
+MME_PER_DAY = {"oxycodone/acetaminophen": 30, "tramadol": 20, "alprazolam": None}
 
 
 class Terminal:
@@ -78,7 +78,8 @@ def get_first_history(pmp, mail_folder):
 
     patient = ("--last", "Alder", "--first", "Robin", "--born", "1980-02-14")
     fills = json.loads(pmp("history", *patient, "--as", "TEST-PRESCRIBER", "--json"))["report"]["fills"]
-    assert {fill["drug"].split()[0].lower(): fill.get("mme_per_day") or None for fill in fills} == MME_PER_DAY
+    found = {fill["drug"].lower(): fill.get("mme_per_day") or None for fill in fills}
+    assert found == MME_PER_DAY, found
 
 
 def _mails(folder):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Annotated
+from urllib.parse import unquote, urlsplit
 
 from cyclopts import App, Parameter
 
@@ -113,9 +114,15 @@ def list_(*, json: AsJson = False) -> None:
 def permissions(
     *, vhost: Annotated[str, Parameter(help="The virtual host. Default: that of PMP_AMQP_URL, or pmp.")] = ""
 ) -> None:
-    """Print the same as RabbitMQ definitions. Import them after you created the users: then RabbitMQ enforces them too."""
+    """Print the same as RabbitMQ definitions. Import them after you created the users: then RabbitMQ enforces them too.
+
+    The user of PMP_AMQP_URL is left out, because the workers need all its permissions.
+    """
     settings = site_settings()
     publishers = Publishers(settings.publishers, settings.speaks_for)
     url = settings.amqp_url.get_secret_value()
     vhost = vhost or (vhost_of(url) if url else VHOST)
-    print_json(permissions_of({user: publishers.kinds_of(user) for user in publishers}, vhost=vhost))
+    own_user = unquote(urlsplit(url).username or "")
+    print_json(
+        permissions_of({user: publishers.kinds_of(user) for user in publishers if user != own_user}, vhost=vhost)
+    )

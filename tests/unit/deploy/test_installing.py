@@ -1,0 +1,141 @@
+"""What is installed, and how: names in texts, declared packages, the installer and the sets of ``deploy/setup``."""
+
+from __future__ import annotations
+
+import ast
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tomllib
+from importlib.metadata import packages_distributions
+from pathlib import Path
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from tests.house.test_tree import FLOORS, committed
+
+ROOT = Path(__file__).parents[3]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
+BY_BARE_NAME = re.compile(
+    r"""\b(?:(?:pip3?|pipx|uv[ ]tool)[ ]+(?:install|run)|(?:uv|poetry|pdm)[ ]add|uvx)  (?:[ ]+-[\w-]+)*
+        [ ]+['"]?pmp (?:-workers)? (?![\w./-]) (?!(?:\[[\w,]+\])?[ ]*@)""",
+    re.VERBOSE,
+)
+
+
+@pytest.mark.parametrize(
+    ("target", "is_bare"),
+    [("pmp", True), ("-U 'pmp[oidc]'", True), ("pmp==1", True), ("'.[oidc]'", False), ("pmp-0.2.0.whl", False),
+     ("'pmp[oidc] @ git+file:///clone'", False)],
+)  # fmt: skip
+def test_a_bare_name_is_recognized(target, is_bare):
+    assert bool(BY_BARE_NAME.search(f"pip install {target}")) == is_bare
+
+
+def test_no_text_installs_the_project_by_its_bare_name():
+    """The project is in no package index, so that name would install a stranger's code."""
+    assert [path for path in committed() if BY_BARE_NAME.search(path.read_text(errors="replace"))] == []
+
+
+def imported_by(folders):
+    found = set()
+    for path in committed(*(f"{folder}/*.py" for folder in folders)):
+        for node in ast.walk(ast.parse(path.read_text())):
+            if isinstance(node, ast.Import):
+                found |= {alias.name.partition(".")[0] for alias in node.names}
+            elif isinstance(node, ast.ImportFrom) and not node.level:
+                found.add(node.module.partition(".")[0])
+    return {name for name in found - sys.stdlib_module_names if not (ROOT / name).is_dir()}
+
+
+def test_every_imported_package_is_declared():
+    """A package that only comes with another one may be gone with that one's next release."""
+    providers = packages_distributions()
+
+    def undeclared(folders, *lists):
+        declared = {canonicalize_name(Requirement(one).name) for requirements in lists for one in requirements}
+        modules = imported_by(folders)
+        assert "pydantic" in modules
+        return {name for name in modules if declared.isdisjoint(map(canonicalize_name, providers.get(name, [name])))}
+
+    to_run = [PROJECT["project"]["dependencies"], *PROJECT["project"]["optional-dependencies"].values()]
+    assert undeclared(FLOORS, *to_run) == set()
+    assert undeclared(("tests", "bench", "docs", "examples"), *to_run, *PROJECT["dependency-groups"].values()) == set()
+
+
+def test_the_demo_imports_no_tool_for_tests():
+    """``make demo`` installs only deploy/run.lock."""
+    locked = set(re.findall(r"^([\w.-]+)==", (ROOT / "deploy" / "run.lock").read_text(), re.MULTILINE))
+    absent = [name for name, by in packages_distributions().items() if locked.isdisjoint(map(canonicalize_name, by))]
+    assert "pytest" in absent
+    hidden = dict.fromkeys(name for name in absent if not (ROOT / name).is_dir())
+    script = f"import sys; sys.modules.update({hidden}); import tests.simulation.demo.__main__"
+    subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=True)
+
+
+def write_program(file, text):
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(f"#!/bin/sh\n{text}\n")
+    file.chmod(0o755)
+
+
+def test_setup_installs_each_set_once_and_only_when_asked(tmp_path):
+    (tmp_path / "deploy").mkdir()
+    for name in ("pyproject.toml", "requirements.lock", "deploy/run.lock", "deploy/setup"):
+        shutil.copy(ROOT / name, tmp_path / name)
+    write_program(tmp_path / ".venv/bin/python", "")
+    write_program(tmp_path / "tools/uv", 'echo "$@"')
+
+    def installed(*part):
+        done = subprocess.run(
+            [tmp_path / "deploy/setup", *part], capture_output=True, text=True, check=True,
+            env={"PATH": f"{tmp_path}/tools:{os.environ['PATH']}"},
+        )  # fmt: skip
+        return set(re.findall(r"(\w+)\.lock", done.stdout)) - {"build"}
+
+    assert [installed("run"), installed("run")] == [{"run"}, set()]
+    assert [installed(), installed("run")] == [{"requirements"}, set()]
+    assert [installed("fuzz"), installed()] == [{"requirements", "fuzz"}, set()]
+    assert [path.name for path in committed("*.lock") if "atheris" in path.read_text()] == ["fuzz.lock"]
+
+
+@pytest.fixture
+def install(tmp_path):
+    """Run the installer of a bundle. Its Python makes a folder, and its pip ends as the test says."""
+    bundle = tmp_path / "bundle"
+    write_program(bundle / "pip", 'touch "$(dirname "$0")/pmp"; exit "$PIP_CODE"')
+    write_program(tmp_path / "tools/python0", f'mkdir -p "$4/bin"; cp "{bundle}/pip" "$4/bin/python"')
+    shutil.copy(ROOT / "deploy" / "install", bundle)
+
+    def run(version, *, build="first", pip_code=0):
+        for name, text in {"version": version, "python": "0", "pmp.lock": build}.items():
+            (bundle / name).write_text(text)
+        variables = {"PATH": f"{tmp_path}/tools:{os.environ['PATH']}", "PIP_CODE": str(pip_code)}
+        return subprocess.run([bundle / "install", tmp_path / "opt"], env=variables, check=False).returncode
+
+    return run
+
+
+def test_the_installer_never_deletes_a_complete_version(install, tmp_path):
+    """Processes may still run from it, even when the link is gone or names a newer one."""
+    current, in_use = tmp_path / "opt/current", tmp_path / "opt/1/in-use"
+    assert install("1") == 0
+    in_use.touch()
+    assert install("1", build="second") == 1
+    current.unlink()
+    assert install("1", build="second") == 1
+    assert (install("2"), current.readlink().name) == (0, "2")
+    assert (install("1"), current.readlink().name) == (0, "1")
+    assert in_use.exists()
+
+
+def test_the_installer_begins_a_half_installed_version_again(install, tmp_path):
+    assert (install("1"), install("2", pip_code=1)) == (0, 1)
+    assert (tmp_path / "opt/current").readlink().name == "1"
+    (tmp_path / "opt/2/half").touch()
+    assert install("2") == 0
+    assert not (tmp_path / "opt/2/half").exists()
