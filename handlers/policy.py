@@ -82,7 +82,7 @@ class Policy(BaseModel):
 
     model_config = ConfigDict(frozen=True)
 
-    time_zone: str = Field("America/New_York", description="The time zone of the programme. Calendar days follow it.")
+    time_zone: str = Field("America/New_York", description="The time zone of the program. Calendar days follow it.")
     password_days: Length = Field(90, description="Days until a password expires (rule 32).")
     password_warning_days: Days = Field(9, description="Days before the expiry with a daily warning (rule 33).")
     password_length_min: int = Field(
@@ -149,9 +149,9 @@ class Policy(BaseModel):
         5, ge=1, le=10, description="Attempts to handle a message that fails. Then it is a dead letter."
     )
     state: str = Field("CT", description="The state whose holidays are not business days (rules 40 and 72).")
-    closing_days: frozenset[date] = Field(frozenset(), description="Further days on which the programme is closed.")
+    closing_days: frozenset[date] = Field(frozenset(), description="Further days on which the program is closed.")
     help_desk_opens: time = Field(
-        time(8), description="When the help desk opens, in the time zone of the programme (rule 72)."
+        time(8), description="When the help desk opens, in the time zone of the program (rule 72)."
     )
     help_desk_closes: time = Field(time(17), description="When the help desk closes (rule 72).")
     ticket_response: ResponseTargets = Field(
@@ -187,7 +187,7 @@ class Policy(BaseModel):
         400,
         ge=90,
         le=36_600,
-        description="Days in which the inbox recognises a repeated message. Then only its sender and time are kept (rule 50).",
+        description="Days in which the inbox recognizes a repeated message. Then only its sender and time are kept (rule 50).",
     )
     refused_days: int = Field(30, ge=1, le=90, description="Days for which a refused message is kept for operators.")
     outbox_days: int = Field(

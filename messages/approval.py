@@ -93,7 +93,7 @@ class ApprovalTrainingCompleted(FromAdministrator):
 
 
 class ApprovalAdminAuthorised(Message):
-    """The programme manager allows an applicant to become an administrator (rule 10)."""
+    """The program manager allows an applicant to become an administrator (rule 10)."""
 
     builds_on = "registration_id"
     about = "registration_id"

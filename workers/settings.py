@@ -92,8 +92,8 @@ class Settings(WebSettings):
         "",
         description="The disclaimer under e-mails about reports and reviews (rules 27 and 50). If empty, the built-in one.",
     )
-    programme_name: str = Field("Prescription Monitoring Program", description="The name of the programme.")
-    programme_short: str = Field("PMP", description="The short name of the programme.")
+    programme_name: str = Field("Prescription Monitoring Program", description="The name of the program.")
+    programme_short: str = Field("PMP", description="The short name of the program.")
     contact_name: str = Field("Program office", description="The contact that e-mails name (rule 27).")
     contact_email: str = Field("pmp@example.org", description="The e-mail address of the contact.")
     contact_phone: str = Field("(555) 010-0100", description="The telephone number of the contact.")
@@ -113,7 +113,7 @@ class Settings(WebSettings):
     )
     programme_manager: str = Field(
         "",
-        description="The address of the programme manager, who authorises an Admin (rule 10). If empty, the administrators.",
+        description="The address of the program manager, who authorizes an Admin (rule 10). If empty, the administrators.",
     )
     submitters: dict[str, str] = Field(
         default_factory=dict,
@@ -137,8 +137,8 @@ class Settings(WebSettings):
     )
     audit_key: SecretStr = Field(
         SecretStr(""),
-        description="The key of the audit trail (rule 60). Without it nobody can forge the trail, even with access to the "
-        "database.",
+        description="The key of the audit trail (rule 60). If no key is set, anyone who can write to the database can forge "
+        "the trail.",
     )
     audit_keys: dict[str, SecretStr] = Field(
         default_factory=dict,

@@ -91,7 +91,7 @@ def _remind(context: Context, registration: Registration, wanted: list[str], exp
 
 @daily("06:30")
 async def unregistered_prescribers(context: Context) -> AsyncIterator[None]:
-    """Remind holders of a CSP registration to register, if the programme wants this (rule 5)."""
+    """Remind holders of a CSP registration to register, if the program wants this (rule 5)."""
     today = context.today
     if not context.policy.invite_unregistered:
         return
