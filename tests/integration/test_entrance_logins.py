@@ -37,7 +37,7 @@ async def logins(amqp_url):
 
 async def test_the_password_counts_exactly_as_it_was_typed(logins, user):
     assert (await logins.publisher(basic(user, PASSWORD), "127.0.0.1")).user == user
-    for wrong in ("", f"{PASSWORD}\0", PASSWORD.replace("%41", "A")):
+    for wrong in ("", f"{PASSWORD}\0", PASSWORD.replace("%41", "A"), "x" * 9000):
         with pytest.raises(NotAuthorised):
             await logins.publisher(basic(user, wrong), "127.0.0.1")
 

@@ -20,6 +20,7 @@ _LOGINS_MAX = 500
 _CONNECTION_SECONDS = 600.0
 _REQUEST_SECONDS_MAX = 300.0
 _KEYS_MAX = 10_000
+_LOGIN_CHARS_MAX = 4096  # In base64. RabbitMQ drops a connection whose first frame is longer than 4,096 bytes.
 _SENDING = (50.0, 200)
 """Messages a second for each user, and how many may come at once."""
 _FAILED_LOGINS = (10 / 60, 10)
@@ -189,6 +190,8 @@ def _login(authorization: str) -> tuple[str, str]:
     # aiormq would send "guest" for an empty password. A zero byte separates the parts of a login (RFC 4616).
     if not password or "\0" in user + password:
         raise NotAuthorised("The password is empty, or the login contains a zero byte.", code="login_refused")
+    if len(encoded) > _LOGIN_CHARS_MAX:
+        raise NotAuthorised("The user name and password are too long.", code="login_refused")
     if (user, password) == ("guest", "guest"):  # RabbitMQ has this login at first, but only for its own machine
         raise NotAuthorised("The first login of RabbitMQ cannot be used here.", code="login_refused")
     return user, password
