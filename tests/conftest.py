@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import structlog
 from hypothesis import HealthCheck, settings
 
 from handlers.reviews.patient_identity import use_secret
@@ -41,6 +42,15 @@ def _no_patient_secret() -> Iterator[None]:
     """Forget the secret of a store that a test has opened."""
     yield
     use_secret("")
+
+
+@pytest.fixture(autouse=True)
+def _no_kept_loggers(monkeypatch):
+    """Keep a command that runs in this process from leaving its loggers on the captured output of its test."""
+    configure = structlog.configure
+    monkeypatch.setattr(structlog, "configure", lambda **how: configure(**how | {"cache_logger_on_first_use": False}))
+    yield
+    structlog.reset_defaults()
 
 
 @pytest.fixture(scope="session")
