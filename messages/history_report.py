@@ -24,6 +24,8 @@ AnswerOutcome = Literal["complete", "choose", "no-data", "disallowed", "deferred
 """What came of a request (rule 81)."""
 Class = Literal["opioid", "benzodiazepine", "stimulant", "other"]
 Rule = Literal["prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme"]
+Result = Literal["reached", "not_reached", "cannot_tell"]
+"""What is known about an indicator. Only ``not_reached`` says that something is absent (rule 93)."""
 Amount = Annotated[float, Field(ge=0)]
 
 
@@ -34,13 +36,19 @@ class Shown(Part):
 
 
 class Similar(Shown):
-    """Name a person who may be the same patient. That person's fills are not in the report."""
+    """Name a person who may be the same patient. That person's fills are not in the report.
+
+    ``history.person_chosen`` with this ``no`` adds them.
+    """
 
     first_name: str
     last_name: str
     date_of_birth: Day
     gender: str = "U"
     town: str = ""
+    no: int | None = None
+    middle_name: str = ""
+    animal_name: str | None = None
 
 
 class Identity(Shown):
@@ -53,10 +61,15 @@ class Identity(Shown):
     zip: str = ""
     first_fill_on: Day
     last_fill_on: Day
+    middle_name: str = ""
+    animal_name: str | None = None
 
 
 class ReportedPatient(Shown):
-    """Describe the patient as the latest fill does."""
+    """Describe the patient as the latest fill does.
+
+    Only an animal has ``animal_name``, which is empty if no name was reported. The other fields then describe its owner.
+    """
 
     last_name: str
     first_name: str
@@ -70,13 +83,15 @@ class ReportedPatient(Shown):
     zip: str = ""
     identities: tuple[Identity, ...] = ()
     similar: tuple[Similar, ...] | None = None
+    animal_name: str | None = None
 
 
 class Fill(Shown):
     """One dispensed supply. The patient uses it from ``starts_on`` to ``ends_on``: an early refill waits for the earlier supply.
 
     ``mme_per_day`` is absent if the strength is unknown, and for all that is no opioid. ``marks`` may be ``late``,
-    ``not_reportable`` and ``exempt``.
+    ``not_reportable`` and ``exempt``. With ``is_unknown`` the drug, or a part of a compound, is not known: it may be of any class.
+    ``mg_per_day`` is the dose of buprenorphine, which has no MME. ``days_early`` is what was left of the supply before.
     """
 
     no: int
@@ -104,6 +119,12 @@ class Fill(Shown):
     ndc: str
     drug_class: Class = "other"
     mme_per_day: Amount | None = None
+    mg_per_day: Amount | None = None
+    route: str = ""
+    days_early: int | None = None
+    is_compound: bool = False
+    is_sedative: bool = False
+    is_unknown: bool = False
 
 
 class Prescriber(Shown):
@@ -130,7 +151,10 @@ class Pharmacy(Shown):
 
 
 class Summary(Shown):
-    """Count what the report shows. ``active_mme`` is that of today."""
+    """Count what the report shows. ``active_mme`` is that of today; unless ``mme_is_complete``, it is a lower bound.
+
+    ``overlap_days`` is absent if no such day is known but there may be one.
+    """
 
     prescriptions: int
     fills: int
@@ -162,6 +186,31 @@ class Indicator(Shown):
     fills: tuple[int, ...]
 
 
+class Assessment(Shown):
+    """What is known about one indicator, from the first day of the period until today.
+
+    ``highest`` is the highest daily MME, the days of overlap, or the most prescribers within the window; ``pharmacies`` goes with
+    the last. Unless ``is_complete``, they are lower bounds, and the report's ``cautions`` say why.
+    """
+
+    rule: Rule
+    result: Result
+    highest: Amount
+    pharmacies: int | None = None
+    is_complete: bool
+
+
+class Caution(Shown):
+    """Say what the report does not know. ``text`` is for the reader, and ``fills`` are those that were not assessed.
+
+    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons`` or ``records_pending``. More may come.
+    """
+
+    code: str
+    text: str
+    fills: tuple[int, ...] = ()
+
+
 class PostedAlert(Shown):
     """A user reported misuse or diversion by this patient (rule 28). Only administrators see it."""
 
@@ -184,6 +233,8 @@ class HistoryReport(Shown):
     """The whole report. ``complete_to`` is earlier than ``made_at`` if the newest records are not in it yet.
 
     A report about a prescriber or pharmacy has a ``subject`` instead of a ``patient``. Its fills name one of the ``patients``.
+    ``indicators`` lists what was reached, and is absent if that is nothing but an assessment cannot tell. Reports that were
+    stored by version 0.1.0 have no ``assessments``.
     """
 
     report_id: str
@@ -204,6 +255,8 @@ class HistoryReport(Shown):
     summary: Summary
     thresholds: Thresholds | None = None
     indicators: tuple[Indicator, ...] | None = None
+    assessments: tuple[Assessment, ...] | None = None
+    cautions: tuple[Caution, ...] = ()
     fills: tuple[Fill, ...] = ()
     prescribers: tuple[Prescriber, ...] = ()
     pharmacies: tuple[Pharmacy, ...] = ()
@@ -225,6 +278,8 @@ class ListedPerson(Shown):
     gender: str = "U"
     town: str = ""
     is_exact: bool = False
+    middle_name: str = ""
+    animal_name: str | None = None
 
 
 class ListedRequest(Shown):
