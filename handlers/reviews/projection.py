@@ -12,15 +12,16 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import date
 
 from handlers.policy import Policy
-from handlers.reviews.clinical_alerts import Supply, alerts_of, switched_on
+from handlers.reviews.clinical_alerts import switched_on
+from handlers.reviews.crossings import crossings_of, rules_of
 from handlers.reviews.patient_identity import Person, concerned_by, is_animal, patient_key
-from handlers.reviews.treatments import SCHEDULES, course_of, earliest_days, join, plus, with_reviews
+from handlers.reviews.schedules import Supplied, with_schedules
+from handlers.reviews.treatments import course_of, earliest_days, join, plus, with_reviews
 from store.contract import Row, Transaction
-from store.dispensing.drugs import UNKNOWN, Drug, by_ndc
 from store.history.identities import Identity
 from store.reviews import alerts, patients, projection_progress, reviews, treatments
 from store.reviews.alerts import Crossing
@@ -28,19 +29,15 @@ from store.reviews.reviews import Review
 from store.reviews.treatments import Mark, PatientRecord, RecordKey, Treatment, month_of
 
 _EXEMPT = "exempt:"
-_FIRST_DAY, _LAST_DAY = date(1900, 1, 1), date(2999, 12, 31)
-"""Alerts count other dates as one of these. The days around a date in the year 1 or 9999 may be outside the calendar."""
 Pair = tuple[str, str]
 """A patient and a prescriber."""
-Supplied = tuple[str, PatientRecord, Sequence[Drug]]
-"""A patient, a record of a scheduled drug, and the scheduled drugs in it, the strictest first."""
 Reviewed = dict[Pair, set[str]]
 """The days on which a prescriber, or a delegate for that prescriber, reviewed a patient (rule 56)."""
 
 
 def numbers_of(policy: Policy) -> str:
     """Return the policy's numbers that the rows depend on, as text. If it changes, every patient is counted again."""
-    return policy.model_dump_json(
+    return rules_of(policy) + policy.model_dump_json(
         include={
             "review_supply_days_max", "review_window_days", "review_days", "review_days_schedule_v", "review_reminder_days",
             "treatment_gap_days", "treatment_prolonged_days", "alert_window_days", "alert_prescribers", "alert_dispensers",
@@ -125,7 +122,7 @@ async def count_new(
     if shared or has_alerts:
         marks = _first_days(one for one in records if has_alerts or one.patient_key in shared)
         marks |= dict.fromkeys(reviewed_keys & shared, "")
-    supplied = await _supplied(tx, ((one.patient_key, one) for one in records if one.patient_key not in marks))
+    supplied = await with_schedules(tx, ((one.patient_key, one) for one in records if one.patient_key not in marks))
     new = [one for one in found if one.patient_key not in shared]
     since = earliest_days(
         [((patient, record.prescriber), record.filled_on) for patient, record, _ in supplied]
@@ -174,8 +171,7 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
     days = whose.since(marked)
     before = await treatments.of_patients(tx, days)
     begins: dict[Pair, str] = {}
-    window = policy.alert_window_days + 1 if any(switched_on(policy)) else 0
-    earliest = {patient: plus(day, -window) if day else "" for patient, day in days.items()}
+    earliest = dict(days)
     for course in before:
         if course.ends_on >= days[course.patient_id]:
             begins[course[:2]] = min(begins.get(course[:2], days[course.patient_id]), course.began_on)
@@ -183,30 +179,13 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
     months = {key: month_of(day) for key, day in whose.by_key(earliest).items()}
     records = await treatments.records_since(tx, months) if months else ()
     owned = ((patient, one) for one in records if (patient := whose.owner_of(one)) is not None)
-    supplied = await _supplied(tx, owned)
+    supplied = await with_schedules(tx, owned)
     counted = [one for one in supplied if one[1].filled_on >= begins.get((one[0], one[1].prescriber), days[one[0]])]
     found = await reviews.since(tx, whose.by_key(_reviews_count_from(counted, policy)))
     reviewed = _by_pair((patient, review) for review in found for patient in whose.reviewed_patients(review))
     after = _courses((), counted, reviewed, policy)
     after += [one for one in before if one.ends_on < days[one.patient_id]]
-    return Counted(before, after, alerts_since=days, alerts=_crossings(supplied, days, policy))
-
-
-async def _supplied(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[Supplied]:
-    """Return the records that raise duties, with their scheduled drugs."""
-    having_duty = [one for one in records if one[1].has_duty]
-    products = {product: product.split() for product in {record.product_id for _, record in having_duty}}
-    drugs = await by_ndc(tx, {ndc for ndcs in products.values() for ndc in ndcs}) or {}
-    scheduled = {product: _scheduled(ndcs, drugs) for product, ndcs in products.items()}
-    return [(patient, record, found) for patient, record in having_duty if (found := scheduled[record.product_id])]
-
-
-def _scheduled(ndcs: Collection[str], drugs: Mapping[str, Drug]) -> Sequence[Drug]:
-    """Return the scheduled drugs among these. How much of an opioid one unit of a compound has is unknown."""
-    found = [drugs[ndc] for ndc in ndcs if ndc in drugs and drugs[ndc].schedule in SCHEDULES]
-    if len(ndcs) > 1:
-        found = [replace(drug, composition=UNKNOWN) for drug in found]
-    return sorted(found, key=lambda drug: drug.schedule)  # as texts too, II, III, IV and V are in this order
+    return Counted(before, after, alerts_since=days, alerts=await crossings_of(tx, whose, days, before, policy))
 
 
 def _courses(
@@ -216,8 +195,8 @@ def _courses(
     by_pair: dict[Pair, list[Treatment]] = defaultdict(list)
     for course in before:
         by_pair[course[:2]].append(course)
-    for patient, record, drugs in supplied:
-        by_pair[patient, record.prescriber].append(course_of(patient, record, drugs[0].schedule, policy))
+    for patient, record, schedule in supplied:
+        by_pair[patient, record.prescriber].append(course_of(patient, record, schedule, policy))
     return [
         with_reviews(course, reviewed.get(pair, ()), policy) for pair, some in by_pair.items() for course in join(some)
     ]
@@ -235,23 +214,3 @@ def _by_pair(found: Iterable[tuple[str, Review]]) -> Reviewed:
         for number in review.numbers:
             days[patient, number].add(review.reviewed_on)
     return days
-
-
-def _crossings(supplied: Iterable[Supplied], since: Mapping[str, str], policy: Policy) -> list[Crossing]:
-    """Return the thresholds that each patient's supplies crossed since a day."""
-    if not any(switched_on(policy)):
-        return []
-    supplies: dict[str, list[Supply]] = defaultdict(list)
-    for patient, record, drugs in supplied:
-        filled_on = min(max(date.fromisoformat(record.filled_on), _FIRST_DAY), _LAST_DAY)
-        supplies[patient].append(
-            Supply(
-                record.key, record.prescriber, filled_on, filled_on, record.days_supply, tuple(drugs), record.product_id
-            )
-        )
-    return [
-        Crossing(patient, alert.rule, alert.raised_on.isoformat(), prescriber)
-        for patient, found in supplies.items()
-        for alert in alerts_of(found, policy, date.fromisoformat(since[patient]) if since[patient] else date.min)
-        for prescriber in sorted(alert.prescribers)
-    ]
