@@ -6,6 +6,7 @@ import json
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from decimal import Decimal
 from typing import Literal, NamedTuple
 
 from store.contract import Row, Transaction, as_text
@@ -29,6 +30,14 @@ class Composition(NamedTuple):
 UNKNOWN = Composition()
 
 
+class Amount(NamedTuple):
+    """The milligrams of one ingredient in one ``per``: ``each``, ``mL``, ``g``, or ``h`` for an hour of a patch."""
+
+    ingredient: str
+    mg: Decimal
+    per: str
+
+
 @dataclass(frozen=True, slots=True)
 class Drug:
     """One monitored drug. ``ndc`` is a package (11 digits, or 12 by policy), or a product without the last 2 digits.
@@ -38,6 +47,12 @@ class Drug:
         drug_class: A class that the programme uses, such as ``opioid``, ``benzodiazepine`` or ``stimulant``. May be empty.
         monitoring: Whether every supply is reported, or only one for more than 48 hours.
         for_animals: Whether it is also reported for animals.
+        amounts: The strength as numbers. Empty if it is not understood. None if nobody has read ``composition`` yet; the
+            fields that follow then say nothing.
+        route: ``oral``, ``transmucosal``, ``nasal``, ``rectal``, ``transdermal``, ``injection`` or ``other``. Empty if unknown.
+        release: ``extended`` or ``immediate``. Empty if unknown.
+        is_sedative: Whether it is a benzodiazepine, a sleep aid, a barbiturate or the like.
+        is_hidden: Whether it is collected, but shown to administrators only (rule 88).
     """
 
     ndc: str
@@ -47,6 +62,11 @@ class Drug:
     monitoring: Monitoring
     for_animals: bool
     composition: Composition = UNKNOWN
+    amounts: tuple[Amount, ...] | None = None
+    route: str = ""
+    release: str = ""
+    is_sedative: bool = False
+    is_hidden: bool = False
 
 
 async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> int:
@@ -54,6 +74,7 @@ async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> i
     loaded_at = as_text(now)
     rows = [
         (d.ndc, d.name, d.schedule, d.drug_class, d.monitoring, int(d.for_animals), *d.composition, loaded_at)
+        + (_as_json(d.amounts), d.route, d.release, int(d.is_sedative), int(d.is_hidden))
         for d in drugs
     ]
     await tx.insert_all("drugs.put", rows)
@@ -80,4 +101,12 @@ async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> As
 
 def _drug(row: Row) -> Drug:
     composition = Composition(row["ingredient"], row["strength"], row["form"])
-    return read(Drug, row, drug_class=row["class"], composition=composition)
+    return read(Drug, row, drug_class=row["class"], composition=composition, amounts=_amounts(row["amounts"]))
+
+
+def _as_json(amounts: tuple[Amount, ...] | None) -> str:
+    return "" if amounts is None else json.dumps([(name, str(mg), per) for name, mg, per in amounts])
+
+
+def _amounts(text: str) -> tuple[Amount, ...] | None:
+    return tuple(Amount(name, Decimal(mg), per) for name, mg, per in json.loads(text)) if text else None
