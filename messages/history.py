@@ -42,7 +42,7 @@ class AnswerKey(Part):
 class Criteria(Part):
     """Describe the patient whom a user looks for (rule 80).
 
-    A veterinarian gives the owner's last name, and the animal's name as the first name.
+    For an animal these are the facts of its owner. A veterinarian may instead give the animal's name as the first name.
     """
 
     last_name: ShortLine
@@ -51,6 +51,16 @@ class Criteria(Part):
     middle_name: ShortLine | None = None
     gender: Literal["F", "M", "U"] | None = None
     zip: ShortLine | None = None
+
+
+class Animal(Part):
+    """Describe the animal whose history a user asks for. Without a name, all animals of the owner are meant.
+
+    Pharmacies report the birth date of the owner or of the animal, so both are searched.
+    """
+
+    name: ShortLine | None = None
+    date_of_birth: Day | None = None
 
 
 class Period(Part):
@@ -70,7 +80,7 @@ class HistoryRequested(Message):
     """A user asks for a patient's prescription history (rules 80–87).
 
     Prescribers, pharmacists and delegates confirm ``is_current_patient``. Law enforcement gives a case number. A medical examiner
-    also gives the date of death. An administrator gives a reason.
+    also gives the date of death. An administrator gives a reason. With ``animal``, ``patient`` describes the owner.
     """
 
     about = "request_id"
@@ -84,6 +94,7 @@ class HistoryRequested(Message):
     date_of_death: Day | None = None
     reason: Prose | None = None
     patient: Criteria
+    animal: Animal | None = None
     period: Period | None = None
     answer_key: AnswerKey
 
@@ -91,7 +102,8 @@ class HistoryRequested(Message):
 class HistoryPersonChosen(Message):
     """A user chooses persons from the list that answered a request (rules 83, 84).
 
-    ``persons`` has the numbers in the list. The report joins the fills of several persons.
+    ``persons`` has the numbers in the list. The report joins the fills of several persons. After a report, ``persons`` has the
+    numbers of similar persons that it names, and a new report adds their fills (rule 85).
     """
 
     about = "request_id"
