@@ -73,10 +73,10 @@ async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> i
     """Store drugs and replace those with the same number. Return how many there were. All patients are then counted again."""
     loaded_at = as_text(now)
     rows = [
-        (d.ndc, d.name, d.schedule, d.drug_class, d.monitoring, int(d.for_animals), *d.composition, loaded_at)
-        + (_as_json(d.amounts), d.route, d.release, int(d.is_sedative), int(d.is_hidden))
+        (d.ndc, d.name, d.schedule, d.drug_class, d.monitoring, int(d.for_animals), *d.composition, loaded_at,
+         _as_json(d.amounts), d.route, d.release, int(d.is_sedative), int(d.is_hidden))
         for d in drugs
-    ]
+    ]  # fmt: skip
     await tx.insert_all("drugs.put", rows)
     await request_recount(tx)
     return len(rows)
