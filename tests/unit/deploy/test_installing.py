@@ -42,13 +42,16 @@ def test_no_text_installs_the_project_by_its_bare_name():
 
 
 def imported_by(folders):
+    """Return the imported modules of others. Outside the packages, a script may import the file beside it."""
     found = set()
     for path in committed(*(f"{folder}/*.py" for folder in folders)):
+        names = set()
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.Import):
-                found |= {alias.name.partition(".")[0] for alias in node.names}
+                names |= {alias.name.partition(".")[0] for alias in node.names}
             elif isinstance(node, ast.ImportFrom) and not node.level:
-                found.add(node.module.partition(".")[0])
+                names.add(node.module.partition(".")[0])
+        found |= {name for name in names if folders == FLOORS or not path.with_name(f"{name}.py").exists()}
     return {name for name in found - sys.stdlib_module_names if not (ROOT / name).is_dir()}
 
 
