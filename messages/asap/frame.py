@@ -11,6 +11,7 @@ from messages.asap.faults import Finding, Ledger, described, shown, shown_code
 from messages.asap.severities import CheckRules
 from messages.asap.table import VERSIONS
 from messages.asap.values import Header, is_time, iso_date
+from messages.files.text import UTF_8, WINDOWS_1252, decode, encode
 
 WINDOW_BYTES = 32 * 1024  # about 80 records, small enough for the cache of the processor (measured: 1.7 times faster)
 _SEGMENT_BYTES_MAX = 1024 * 1024  # the rest of a longer one is not read, because its length fails the file (check F15)
@@ -36,14 +37,14 @@ class Frame:
 
         TH ends with two terminators: the value of TH09, then the terminator itself. The empty text between them is left out.
         """
-        mark = self.terminator.encode(self.encoding)
+        mark = encode(self.terminator, self.encoding)
         blank, is_line = f"{self.terminator} ", self.terminator in "\r\n"
         at, first = self.start, True
         while at < self.tail_at:
             end = self.body.rfind(mark, at, min(at + WINDOW_BYTES, self.tail_at))
             if end < 0:
                 end = self.body.find(mark, at)
-            text = self.body[at : min(end, at + _SEGMENT_BYTES_MAX)].decode(self.encoding, "ignore")
+            text = decode(self.body[at : min(end, at + _SEGMENT_BYTES_MAX)], self.encoding)
             at = end + len(mark)
             pieces = text.split(self.terminator)
             if "\n" in text or "\r" in text or blank in text:
@@ -59,23 +60,23 @@ class Frame:
     @property
     def first(self) -> str:
         """Return the text of TH, without its terminator."""
-        end = self.body.index(self.terminator.encode(self.encoding), self.start)
-        return self.body[self.start : end].decode(self.encoding)
+        end = self.body.index(encode(self.terminator, self.encoding), self.start)
+        return decode(self.body[self.start : end], self.encoding)
 
     @property
     def tail(self) -> str:
         """Return the text after the last terminator, without padding. A good file has none."""
         end = min(self.end, self.tail_at + WINDOW_BYTES)
-        return self.body[self.tail_at : end].decode(self.encoding, "ignore").strip()
+        return decode(self.body[self.tail_at : end], self.encoding).strip()
 
 
 def open_frame(body: bytes) -> Frame | Finding:
     """Return how to read the file, or why it cannot be read (checks F01, F03)."""
-    encoding = "utf-8" if _is_utf8(body) else "latin-1"
     start = len(codecs.BOM_UTF8) if body.startswith(codecs.BOM_UTF8) else 0
     while body[start : start + 1].isspace():
         start += 1
-    head = body[start : start + _HEAD_BYTES].decode(encoding, "ignore")
+    encoding = _encoding_of(body[start : start + _HEAD_BYTES])
+    head = decode(body[start : start + _HEAD_BYTES], encoding)
     if not head.startswith("TH") or len(head) < 3 or not _is_mark(head[2]):
         return Finding("F01", "TH")
     end_at = _end_of(body)
@@ -89,7 +90,7 @@ def open_frame(body: bytes) -> Frame | Finding:
     is_line = terminator in ("\r", "\n") and end[1:2] == terminator  # a single line end means that TH09 is missing
     if terminator == separator or not (is_line or _is_mark(terminator)):
         return Finding("F03", "TH09")
-    mark = terminator.encode(encoding)
+    mark = encode(terminator, encoding)
     at = body.find(mark, max(end_at - len(mark), 0))  # a terminator may be a padding character: a line end, or Ctrl-Z
     tail_at = (at if at >= 0 else body.rfind(mark)) + len(mark)
     return Frame(body, start, tail_at, end_at, separator, terminator, encoding)
@@ -112,17 +113,12 @@ def _is_mark(character: str) -> bool:
     return bool(character) and not character.isalnum() and character not in " \r\n"
 
 
-def _is_utf8(body: bytes) -> bool:
-    if body.isascii():
-        return True
-    decoder = codecs.getincrementaldecoder("utf-8")()
-    try:
-        for at in range(0, len(body), WINDOW_BYTES):
-            decoder.decode(body[at : at + WINDOW_BYTES])
-        decoder.decode(b"", final=True)
-    except UnicodeDecodeError:
-        return False
-    return True
+def _encoding_of(head: bytes) -> str:
+    """Return Windows-1252 if a separator is a byte that is not UTF-8: it must not join the letter before it."""
+    text = head.decode(errors="surrogateescape")
+    separator = text[2:3]
+    terminator = text.split(separator, _TH_FIELDS)[-1][:1] if separator else ""
+    return WINDOWS_1252 if any("\udc80" <= mark <= "\udcff" for mark in (separator, terminator)) else UTF_8
 
 
 _ONE_DAY = timedelta(days=1)

@@ -1,0 +1,175 @@
+"""Read a table from lines of text, with any usual separator. Columns are found by name, in any case and order.
+
+Title rows above the header, empty rows, repeated headers and unknown columns are skipped.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Final, NamedTuple
+
+from messages.errors import FieldFault, Invalid
+
+SEPARATORS: Final = ",\t;|"
+TITLE_ROWS_MAX: Final = 20
+_FAULTS_LISTED: Final = 20
+_NOT_IN_NAMES: Final = re.compile(r"[\W_]+")
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """A kind of table.
+
+    Args:
+        name: what people call it, for errors.
+        required: the columns without which a table is not of this kind.
+        optional: columns that count as empty if the table lacks them.
+        is_row_a_line: no cell has a line end, so a quotation mark that is never closed is part of the text.
+    """
+
+    name: str
+    required: tuple[str, ...]
+    optional: tuple[str, ...] = ()
+    is_row_a_line: bool = False
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        """Return all columns, in the order of a row's cells."""
+        return (*self.required, *self.optional)
+
+
+class Row(NamedTuple):
+    """The cells of a row in the order of ``Layout.columns``, without blanks around them.
+
+    ``is_whole`` is false if the row has too many or too few cells. They may then be in the wrong columns.
+    """
+
+    line: int
+    cells: list[str]
+    is_whole: bool
+
+
+class Table:
+    """A table of one of several layouts. Its rows can be read once.
+
+    Raises:
+        Invalid: no header fits, or, while rows are read, a quotation has no end or the last line is cut off.
+    """
+
+    def __init__(self, lines: Iterable[str], layouts: Sequence[Layout]) -> None:
+        self._lines = iter(lines)
+        header = _find_header(self._lines, layouts)
+        self.layout, self.width = header.layout, len(header.cells)
+        self._header = header
+        names = [_comparable(cell) for cell in header.cells]
+        wanted = [_comparable(column) for column in self.layout.columns]
+        for column, name in zip(self.layout.columns, wanted, strict=True):
+            if names.count(name) > 1:
+                raise fault(header.line, "header", f"has the column {column} twice")
+        self._places = [names.index(name) if name in names else self.width for name in wanted]
+        self._width_min = max(self._places[: len(self.layout.required)]) + 1
+
+    def __iter__(self) -> Iterator[Row]:
+        """Yield the rows that have any text."""
+        places, width = self._places, self.width
+        for line, cells in self._one_a_line() if self.layout.is_row_a_line else self._quoted():
+            if not any(map(str.strip, cells)) or cells == self._header.cells:
+                continue
+            # Spreadsheets may leave out empty cells at the end of a row, or add some.
+            is_whole = len(cells) == width or (len(cells) >= self._width_min and not self._is_shifted(cells))
+            cells[width:] = [""] * (width + 1 - min(len(cells), width))  # the last stands for absent columns
+            yield Row(line, [cells[place].strip() for place in places], is_whole)
+
+    def _is_shifted(self, cells: Sequence[str]) -> bool:
+        surplus = cells[self.width :]
+        # Without quotation marks, a separator inside a value shows only by one more cell, which may be empty.
+        return bool(surplus) if self.layout.is_row_a_line else any(map(str.strip, surplus))
+
+    def _quoted(self) -> Iterator[tuple[int, list[str]]]:
+        reader = csv.reader(self._lines, delimiter=self._header.separator, skipinitialspace=True)
+        first = line = self._header.line + 1
+        try:
+            for cells in reader:
+                if any(cell.count(self._header.separator) >= self.width - 1 and "\n" in cell for cell in cells):
+                    raise _open_quotation(line)  # it has swallowed whole rows
+                yield line, cells
+                line = first + reader.line_num
+        except csv.Error:
+            raise _open_quotation(line) from None
+
+    def _one_a_line(self) -> Iterator[tuple[int, list[str]]]:
+        separator = self._header.separator
+        for line, text in enumerate(self._lines, start=self._header.line + 1):
+            cells = text.rstrip("\r\n").split(separator)
+            if '"' in text:
+                quoted = _cells(text, separator)
+                if quoted and (len(quoted) == self.width or len(cells) != self.width):
+                    cells = quoted
+            if len(cells) < self.width and not text.endswith(("\n", "\r")) and text.strip(" \x1a"):
+                raise fault(line, "columns", "the file ends in the middle of this row; download or copy it again")
+            yield line, cells
+
+
+def fault(line: int, column: str, text: str) -> Invalid:
+    """Return the error for one cell."""
+    where = f"line {line}, {column}"
+    return Invalid(f"{where}: {text}.", faults=(FieldFault(where, "wrong_entry", text),))
+
+
+def all_faults(errors: Sequence[Invalid]) -> Invalid:
+    """Return one error for many. Its text has the first of them."""
+    text = " ".join(error.text for error in errors[:_FAULTS_LISTED])
+    more = f" And {len(errors) - _FAULTS_LISTED} more." if len(errors) > _FAULTS_LISTED else ""
+    return Invalid(text + more, faults=tuple(one for error in errors for one in error.faults))
+
+
+class _Header(NamedTuple):
+    line: int
+    separator: str
+    cells: list[str]
+    layout: Layout
+    missing: list[str]
+
+    @property
+    def found(self) -> int:
+        return len(self.layout.required) - len(self.missing)
+
+
+def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
+    """Read up to the first line that has all required columns of a layout. The first such layout is taken."""
+    near = []
+    for line, text in enumerate(islice(lines, TITLE_ROWS_MAX + 1), start=1):
+        for separator in SEPARATORS:
+            cells = _cells(text.lstrip("\ufeff"), separator)
+            names = set(map(_comparable, cells))
+            for layout in layouts:
+                missing = [column for column in layout.required if _comparable(column) not in names]
+                header = _Header(line, separator, cells, layout, missing)
+                if not missing:
+                    return header
+                if header.found:
+                    near.append(header)
+    if not near:
+        raise fault(1, "header", f"is no header of {' or '.join(layout.name for layout in layouts)}")
+    best = max(near, key=lambda header: header.found)
+    raise fault(best.line, "header", f"lacks {', '.join(best.missing)}, which {best.layout.name} must have")
+
+
+def _cells(text: str, separator: str) -> list[str]:
+    """Return the cells of one line, or none if its quotation marks do not pair up."""
+    try:
+        return next(csv.reader([text], delimiter=separator, skipinitialspace=True, strict=True), [])
+    except csv.Error:
+        return []
+
+
+def _comparable(name: str) -> str:
+    return _NOT_IN_NAMES.sub("", name).casefold()
+
+
+def _open_quotation(line: int) -> Invalid:
+    return fault(line, "columns", "a column has no end; is a quotation mark closed?")

@@ -1,0 +1,72 @@
+"""Turn bytes into text: UTF-8, UTF-16, and Windows-1252 for exactly those bytes that are not UTF-8.
+
+The encoding is not guessed for a whole file, because one stray byte would then garble every accent in it.
+"""
+
+from __future__ import annotations
+
+import codecs
+import io
+from collections.abc import Iterator
+from typing import IO, Final
+
+from messages.errors import Malformed
+
+UTF_8: Final = "utf-8"
+WINDOWS_1252: Final = "windows-1252"
+LINE_CHARS_MAX: Final = 1024 * 1024
+"""No table has such a line. The limit keeps a file without line ends out of the memory."""
+
+# Windows gives its five unassigned bytes the control characters of the same number. Python's codec refuses them.
+_WINDOWS: Final = "".join(bytes([byte]).decode("cp1252", "ignore") or chr(byte) for byte in range(256))
+_STRAY: Final = {0xDC00 + byte: _WINDOWS[byte] for byte in range(128, 256)}
+
+
+def decode(raw: bytes, encoding: str = UTF_8) -> str:
+    """Return the text of some bytes. This never fails: what is not UTF-8 is read as Windows-1252."""
+    if encoding == WINDOWS_1252:
+        return codecs.charmap_decode(raw, "strict", _WINDOWS)[0]
+    try:
+        return raw.decode()
+    except UnicodeDecodeError:
+        return raw.decode(errors="surrogateescape").translate(_STRAY)
+
+
+def encode(text: str, encoding: str = UTF_8) -> bytes:
+    """Return the bytes of a text that ``decode`` returned."""
+    return bytes(map(_WINDOWS.index, text)) if encoding == WINDOWS_1252 else text.encode()
+
+
+def lines_of(stream: IO[bytes]) -> Iterator[str]:
+    """Yield the lines of a seekable stream, each with its line end, without a byte order mark.
+
+    Raises:
+        Malformed: it is no text, its UTF-16 is damaged, or a line is longer than ``LINE_CHARS_MAX``.
+    """
+    encoding = _encoding_of(stream.read(4))
+    stream.seek(0)
+    errors = "surrogateescape" if encoding == "utf-8-sig" else "strict"
+    text, number = io.TextIOWrapper(stream, encoding, errors, newline=""), 0
+    try:
+        while line := text.readline(LINE_CHARS_MAX + 1):
+            number += 1
+            if len(line) > LINE_CHARS_MAX:
+                raise Malformed(f"Line {number} has more than {LINE_CHARS_MAX:,} characters.")
+            if "\0" in line:
+                raise Malformed(f"Line {number} has a zero byte. The file is damaged, or it is no text.")
+            yield line if line.isascii() else line.translate(_STRAY)
+    except UnicodeError:
+        raise Malformed("Its UTF-16 text is damaged or cut off. Save or copy it again.") from None
+    finally:
+        if not stream.closed:
+            text.detach()  # the caller closes the stream
+
+
+def _encoding_of(start: bytes) -> str:
+    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "utf-16"
+    # Without a mark, UTF-16 shows by the zero bytes of its first two letters.
+    zeros = [byte == 0 for byte in start]
+    if zeros == [False, True, False, True]:
+        return "utf-16-le"
+    return "utf-16-be" if zeros == [True, False, True, False] else "utf-8-sig"
