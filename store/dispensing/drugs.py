@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import datetime
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import date, datetime
 from decimal import Decimal
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, get_args
 
-from store.contract import Row, Transaction, as_text
+from store.contract import Row, Transaction, Value, as_moment, as_text
 from store.fields import read
 from store.paging import paged
 from store.reviews.treatments import request_recount
@@ -69,17 +69,55 @@ class Drug:
     is_hidden: bool = False
 
 
+Source = Literal["directory", "operator", "example", "earlier"]
+"""The FDA's directory, a correction, the made-up drugs, or a load by a release that did not note its source."""
+
+
+class Entry(NamedTuple):
+    """A row of the table. ``loaded_at`` is a time as the store keeps it."""
+
+    drug: Drug
+    source: Source
+    loaded_at: str
+
+
+@dataclass(frozen=True, slots=True)
+class Knowledge:
+    """What the table says about some NDCs. An NDC in neither mapping is unknown.
+
+    ``unmonitored`` has the names of products that the directory lists without a monitored substance.
+    """
+
+    monitored: Mapping[str, Drug]
+    unmonitored: Mapping[str, str]
+
+    def __contains__(self, ndc: str) -> bool:
+        """Return whether an NDC is known."""
+        return ndc in self.monitored or ndc in self.unmonitored
+
+
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """The whole table by NDC, and the entries that corrections have replaced."""
+
+    entries: dict[str, Entry]
+    covered: dict[str, Entry]
+
+
+class Dispensed(NamedTuple):
+    """How often a product, or a compound with these ingredients, was dispensed."""
+
+    products: tuple[str, ...]
+    fills: int
+    last_filled_on: str
+
+
 async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> int:
     """Store drugs and replace those with the same number. Return how many there were. All patients are then counted again."""
     loaded_at = as_text(now)
-    rows = [
-        (d.ndc, d.name, d.schedule, d.drug_class, d.monitoring, int(d.for_animals), *d.composition, loaded_at,
-         _as_json(d.amounts), d.route, d.release, int(d.is_sedative), int(d.is_hidden))
-        for d in drugs
-    ]  # fmt: skip
-    await tx.insert_all("drugs.put", rows)
+    await tx.insert_all("drugs.put", [_values(Entry(drug, "operator", loaded_at)) for drug in drugs])
     await request_recount(tx)
-    return len(rows)
+    return len(drugs)
 
 
 async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] | None:
@@ -88,15 +126,108 @@ async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] |
     rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
-    known = {row["ndc"]: _drug(row) for row in rows}
-    found = {ndc: known.get(ndc) or known.get(ndc[:-PACKAGE_DIGITS]) for ndc in ndcs}
-    return {ndc: drug for ndc, drug in found.items() if drug is not None}
+    known = _by_number(rows)
+    return {ndc: drug for ndc in ndcs if (drug := in_force(known, ndc)) is not None}
+
+
+async def knowledge_of(tx: Transaction, ndcs: Collection[str]) -> Knowledge:
+    """Return which of these NDCs are monitored, and which are known to have no monitored substance."""
+    monitored = await by_ndc(tx, ndcs) or {}
+    products = {ndc: ndc[:-PACKAGE_DIGITS] for ndc in ndcs if ndc not in monitored and ndc.isdigit()}
+    names = await unmonitored_among(tx, set(products.values()))
+    return Knowledge(monitored, {ndc: names[product] for ndc, product in products.items() if product in names})
+
+
+def in_force(entries: Mapping[str, Entry], ndc: str) -> Drug | None:
+    """Return the drug of an NDC. A package of the directory has no facts of its own, so its product's apply."""
+    own, product = entries.get(ndc), entries.get(ndc[:-PACKAGE_DIGITS])
+    if own is None:
+        return product.drug if product else None
+    if product is None or own.source == "operator" or own.source == product.source == "example":
+        return own.drug
+    return replace(product.drug, ndc=ndc)
 
 
 async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> AsyncIterator[Sequence[Drug]]:
     """Yield all drugs by number, page by page."""
-    async for rows in paged(tx, "drugs.listed", page=page, after={"after": ("ndc", "")}, schedule=schedule):
-        yield [_drug(row) for row in rows]
+    seen: dict[str, Entry] = {}  # a product sorts before its packages
+    found: list[Drug] = []
+    async for rows in paged(tx, "drugs.listed", page=page, after={"after": ("ndc", "")}, schedule=""):
+        seen |= _by_number(rows)
+        found += [drug for row in rows if (drug := in_force(seen, row["ndc"])) and schedule in ("", drug.schedule)]
+        if len(found) >= page:
+            yield found[:page]
+            del found[:page]
+    if found:
+        yield found
+
+
+async def contents(tx: Transaction) -> Contents:
+    """Return the whole table."""
+    pages = paged(tx, "drugs.listed", page=10_000, after={"after": ("ndc", "")}, schedule="")
+    entries = _by_number([row async for rows in pages for row in rows])
+    return Contents(entries, _by_number(await tx.rows("drugs.covered")))
+
+
+async def take_turn(tx: Transaction, *, now: datetime) -> None:
+    """Make other changes of the table wait until this transaction ends."""
+    await tx.run("drugs.take_turn", changed_at=as_text(now))
+
+
+async def write_changes(tx: Transaction, before: Contents, after: Contents) -> None:
+    """Store the differences. All patients are counted again only if a drug has changed, not after each daily update."""
+    for old, new, put, remove in (
+        (before.entries, after.entries, "drugs.put", "drugs.remove"),
+        (before.covered, after.covered, "drugs.cover", "drugs.uncover"),
+    ):
+        await tx.insert_all(remove, [(ndc,) for ndc in old.keys() - new.keys()])
+        await tx.insert_all(put, [_values(entry) for ndc, entry in new.items() if entry != old.get(ndc)])
+    numbers = before.entries.keys() | after.entries.keys()
+    if any(in_force(before.entries, ndc) != in_force(after.entries, ndc) for ndc in numbers):
+        await request_recount(tx)
+
+
+async def unmonitored_among(tx: Transaction, products: Collection[str]) -> dict[str, str]:
+    """Return the names of those products that the directory lists without a monitored substance."""
+    rows = await tx.rows("drugs.unmonitored", numbers=json.dumps(sorted(products))) if products else ()
+    return {row["ndc"]: row["name"] for row in rows}
+
+
+async def all_unmonitored(tx: Transaction) -> dict[str, str]:
+    """Return the names of all products without a monitored substance."""
+    return {row["ndc"]: row["name"] for row in await tx.rows("drugs.all_unmonitored")}
+
+
+async def change_unmonitored(tx: Transaction, names: Mapping[str, str], *, no_longer: Iterable[str]) -> None:
+    """Store products without a monitored substance, and remove others from them."""
+    await tx.insert_all("drugs.put_unmonitored", sorted(names.items()))
+    await tx.insert_all("drugs.remove_unmonitored", [(ndc,) for ndc in no_longer])
+
+
+async def last_loads(tx: Transaction) -> dict[Source, datetime]:
+    """Return when each source that has drugs in the table was last loaded."""
+    (row,) = await tx.rows("drugs.last_loads")
+    return {source: as_moment(row[source]) for source in get_args(Source) if row[source]}
+
+
+async def dispensed(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:
+    """Return what the active records name that were received on these days."""
+    rows = await tx.rows(
+        "drugs.dispensed", received_from=received_from.isoformat(), received_to=received_to.isoformat()
+    )
+    return [Dispensed(tuple(row["products"].split()), row["fills"], row["last_filled_on"]) for row in rows]
+
+
+def _by_number(rows: Iterable[Row]) -> dict[str, Entry]:
+    return {row["ndc"]: Entry(_drug(row), row["source"], row["loaded_at"]) for row in rows}
+
+
+def _values(entry: Entry) -> tuple[Value, ...]:
+    d = entry.drug
+    return (
+        d.ndc, d.name, d.schedule, d.drug_class, d.monitoring, int(d.for_animals), *d.composition, entry.loaded_at,
+        _as_json(d.amounts), d.route, d.release, int(d.is_sedative), int(d.is_hidden), entry.source,
+    )  # fmt: skip
 
 
 def _drug(row: Row) -> Drug:
