@@ -14,7 +14,7 @@ from handlers.policy import Policy
 from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
 from messages.asap.faults import Finding, Ledger, Subject, printable
-from messages.asap.fields import NO_FINDINGS, PLACEHOLDERS, FieldChecks
+from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.asap.table import clean_values
@@ -86,7 +86,7 @@ class RecordChecks:
             and patient.last_name.upper() not in PLACEHOLDERS
             and patient.first_name.upper() not in PLACEHOLDERS
             and ((patient.id and patient.id_qualifier) or not (patient.id_qualifier or patient.id_jurisdiction))
-            and (patient.animal_name or patient.species != "02")
+            and ((patient.animal_name or "").strip() if patient.species == ANIMAL else not patient.animal_name)
             and not _of_prescriber(_prescriber_values(vars(record.prescriber)))
         )
 
@@ -101,7 +101,10 @@ class RecordChecks:
         ]
         for place, ingredient in enumerate(one.cdi):
             found += self._dispensing.ingredient(ingredient, place + 1)
-        found += _of_prescriber(_prescriber_values(vars(record.prescriber)))
+        of_prescriber = _of_prescriber(_prescriber_values(vars(record.prescriber)))
+        found += for_patient(
+            of_prescriber, species_of(one.pat[20], one.pat[23]), record.prescriber.license_number or ""
+        )
         if one.air is not None:
             found += self._fields.additional(one.air)
         return found
@@ -147,7 +150,7 @@ class RecordChecks:
             patient.date_of_birth.isoformat(),
             patient.gender,
             patient.zip or "",
-            patient.species or "",
+            species_of(patient.species or "", patient.animal_name or ""),
             record.payment_type,
             original,
             "",

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from handlers.policy import Policy
 from messages.asap.faults import Fault
+from messages.asap.fields import species_of
 from messages.asap.reader import Reading
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules, Setting
@@ -175,7 +176,7 @@ class _Good:
             record.born_on,
             pat[19],
             shared[pat[16]],
-            shared[pat[20]],
+            shared[species_of(pat[20], pat[23])],
             shared[dsp[16]],
             record.text,
             " ".join(fault.check for fault in record.faults) if record.faults else "",

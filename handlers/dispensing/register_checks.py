@@ -140,7 +140,11 @@ class RegisterChecks:
         is_scheduled, findings, marks = self._drugs(
             content.products, bool(content.ingredients), content.days_supply, content.species
         )
-        if is_scheduled and not content.prescriber_dea.strip() and content.prescriber_npi.strip():
+        if (
+            is_scheduled
+            and not content.prescriber_dea.strip()
+            and (content.prescriber_npi.strip() or content.species == _ANIMAL)
+        ):
             findings = (_NO_DEA, *findings)
         if source.may_be_exempt and (exemption := self._exemption(content, detail, source)):
             return EXEMPT + exemption, [finding for finding in findings if finding is not _SHORT]

@@ -12,6 +12,7 @@ from messages.asap.values import NUMBER_MAX, Memo, canonical_quantity
 from messages.identifiers import is_digits, normalise_ndc
 
 NDC, COMPOUND, CANNABIS = "01", "06", "07"
+_OTHER_CODES = frozenset({"02", "03", "04", "05"})  # UPC, HRI, UPN, DIN
 VOID = "02"
 """DSP01 of a void."""
 NO_NDC = "-"
@@ -130,6 +131,8 @@ class DispensingChecks:
             self._ndc("DSP08", product, findings)
         elif qualifier == COMPOUND and not product.startswith(_COMPOUND_START):
             findings.append(self._wrong_ndc("R09", "DSP08", product))
+        elif qualifier in _OTHER_CODES:
+            findings.append(Finding("R09.other_code", "DSP07", qualifier))
 
     def _pairs(self, dsp: Sequence[str], findings: Found) -> None:
         for first, second in _PAIRS:

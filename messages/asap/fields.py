@@ -22,6 +22,33 @@ PLACEHOLDERS = frozenset("UNKNOWN UNK TEST TESTING PATIENT NONE NA N/A XXX ANONY
 _STATE = re.compile(r"[A-Za-z]{2}")
 _ZIP = re.compile(r"[0-9]{5}(?:-?[0-9]{4})?")
 NO_FINDINGS: tuple[Finding, ...] = ()
+ANIMAL = "02"
+"""PAT20 of an animal."""
+_ONLY_LICENSE = Finding("R23", "PRE02")
+
+
+def species_of(code: str, animal_name: str) -> str:
+    """Return the species to store from PAT20 and PAT23. An animal's name means an animal, unless the code says human."""
+    if code == ANIMAL or not (code or animal_name):
+        return code
+    digits = code.strip().zfill(2)
+    if digits in ("01", ANIMAL):
+        return digits
+    return ANIMAL if _is_name(animal_name) else code
+
+
+def _is_name(text: str) -> bool:
+    """Return whether PAT23 names an animal. A filler such as N/A must not take a fill out of a person's history."""
+    return any(map(str.isalpha, text)) and text.strip().upper() not in {*PLACEHOLDERS, "NULL", "HUMAN"}
+
+
+def for_patient(findings: Sequence[Finding], species: str, license_number: str) -> tuple[Finding, ...]:
+    """Return a prescriber's findings for one patient. A veterinarian gets no NPI, so a state license passes check R23.
+
+    Check R22 still asks for a DEA number if the drug is scheduled.
+    """
+    is_veterinarian = species == ANIMAL and bool(license_number.strip())
+    return tuple(finding for finding in findings if not (is_veterinarian and finding == _ONLY_LICENSE))
 
 
 class FieldChecks:
@@ -46,8 +73,7 @@ class FieldChecks:
                 continue
             if not value or value.isspace():
                 if field.required and not self._is_waived(field, fields):
-                    check = "R14.identity" if field.name in _IDENTITY else "R14"
-                    findings.append(Finding(check, field.name))
+                    findings.append(Finding(_missing_check(field.name, fields), field.name))
             elif found := self._field(field, value):
                 findings.append(found)
         width = len(self._table[segment])
@@ -112,8 +138,7 @@ class FieldChecks:
                 findings.append(Finding("R25", "PAT15"))
             if pat[16].strip() and not _ZIP.fullmatch(pat[16]):
                 findings.append(Finding("R25", "PAT16"))
-        if pat[20] == "02" and not pat[23]:
-            findings.append(Finding("R26", "PAT23"))
+        findings = _with_species(findings, pat[20], pat[23])
         return (*findings, *_placeholders("PAT", (7, 8), pat))
 
     def prescriber(self, pre: Sequence[str]) -> tuple[Finding, ...]:
@@ -121,7 +146,7 @@ class FieldChecks:
         findings = list(self.segment("PRE", pre))
         npi, dea = pre[1].strip(), pre[2].strip()
         if not npi and not dea:
-            findings.append(Finding("R23", "PRE02"))
+            findings.append(_ONLY_LICENSE)
         if pre[3] and not dea:
             findings.append(Finding("R24.pairs", "PRE03"))
         if dea and not self.dea[dea.upper()]:
@@ -138,6 +163,21 @@ class FieldChecks:
         if air[3] and not (air[4] and (air[5] or self._is_5)):
             findings.append(Finding("R24.pairs", "AIR03"))
         return tuple(findings)
+
+
+def _missing_check(name: str, fields: Sequence[str]) -> str:
+    if name == "PAT08" and fields[7].strip():
+        return "R14.one_name"
+    return "R14.identity" if name in _IDENTITY else "R14"
+
+
+def _with_species(findings: list[Finding], code: str, animal_name: str) -> list[Finding]:
+    """Return the findings with those of check R26, which explain an odd code better than checks R13 and R15."""
+    if species_of(code, animal_name) != ANIMAL:
+        return [*findings, Finding("R26.human", "PAT23")] if _is_name(animal_name) else findings
+    if code != ANIMAL:
+        findings = [*(one for one in findings if one.field != "PAT20"), Finding("R26.species", "PAT20")]
+    return findings if animal_name.strip() else [*findings, Finding("R26", "PAT23")]
 
 
 def _placeholders(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:

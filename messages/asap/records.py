@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from messages.asap.dispensing import NDC, VOID, DispensingChecks, small_number
 from messages.asap.faults import Fault, Finding, Ledger, Subject, printable
-from messages.asap.fields import NO_FINDINGS, PLACEHOLDERS, FieldChecks
+from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
 from messages.asap.frame import Frame
 from messages.asap.severities import CheckRules
 from messages.asap.table import clean, table
@@ -82,7 +82,7 @@ class RecordReader:
             and first not in PLACEHOLDERS
             and (pat[3] or not pat[2])
             and (pat[6] or not pat[5])
-            and (pat[23] or pat[20] != "02")
+            and (pat[23].strip() if pat[20] == ANIMAL else not pat[23])
             and (not pat[1] or (pat[2] and pat[3]))
         ):
             return Patient(text, line, pat, NO_FINDINGS, False)
@@ -115,6 +115,7 @@ class RecordReader:
                 found = [(line, self._dispensing.void(dsp))]
             else:
                 found = self._look_closer(patient, dsp, cdi, line)
+                pre_findings = for_patient(pre_findings, species_of(pat[20], pat[23]), pre[4])
                 found += [(line + 1, pre_findings), (line + 2 + len(cdi), air_findings)]
             faults = self._note(found, dsp, pharmacy)
             is_valid = is_valid and not any(fault.severity == "error" for fault in faults)
