@@ -90,7 +90,7 @@ class Fill(Shown):
     """One dispensed supply. The patient uses it from ``starts_on`` to ``ends_on``: an early refill waits for the earlier supply.
 
     ``mme_per_day`` is absent if the strength is unknown, and for all that is no opioid. ``marks`` may be ``late``,
-    ``not_reportable`` and ``exempt``. With ``is_unknown`` the drug, or a part of a compound, is not known: it may be of any class.
+    ``not_reportable`` and ``exempt``. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be of any class.
     ``mg_per_day`` is the dose of buprenorphine, which has no MME. ``days_early`` is what was left of the supply before.
     """
 
