@@ -1,0 +1,48 @@
+"""Provide one store of each engine for all stories. ``pmp drugs load`` has loaded the FDA's rows of their products."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from contextlib import ExitStack
+from dataclasses import replace
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from handlers.policy import Policy
+from tests.clinical.clinic import Clinic
+from tests.helpers.databases import create_tables
+from tests.helpers.histories import OFFICE, Office
+from tests.helpers.servers import fresh_database
+from workers.factory import open_store, use_patient_secret
+from workers.settings import load_settings
+
+pytest.register_assert_rewrite("tests.clinical.reading")
+
+_FDA = Path(__file__).with_name("fda")
+_POLICY = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True)
+
+
+@pytest.fixture(scope="session", params=["sqlite", "postgres"])
+def shared_store(request, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("clinical")
+    with ExitStack() as stack:
+        if request.param == "sqlite":
+            where = str(create_tables(folder / "pmp.db"))
+        else:
+            where = stack.enter_context(fresh_database(request.getfixturevalue("postgres")))
+        load = [Path(sys.executable).with_name("pmp"), "drugs", "load", _FDA / "product.txt", _FDA / "package.txt"]
+        subprocess.run(load, env=os.environ | {"PMP_STORE": where}, cwd=folder, check=True)
+        yield where, count(1)
+
+
+@pytest.fixture
+async def clinic(shared_store, request):
+    where, numbers = shared_store
+    async with open_store(load_settings(store=where)) as store:
+        await use_patient_secret(store)
+        office = Office(store, replace(OFFICE, policy=_POLICY))
+        yield Clinic(office, request.node.originalname.removeprefix("test_"), next(numbers))
