@@ -8,7 +8,9 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
+from handlers.dispensing.forms import counted_in
 from handlers.dispensing.ingredients import factors, mme_of_unit
+from handlers.dispensing.products import completed
 from messages.errors import FieldFault, Invalid
 from messages.identifiers import NDC_DIGITS, is_digits
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
@@ -45,7 +47,7 @@ def with_strengths(known: Mapping[str, Drug], strengths: Mapping[str, Compositio
         has_its_own = product is not None and drug.composition.strength not in ("", product.composition.strength)
         new = strengths.get(ndc) or (None if has_its_own else strengths.get(ndc[:-PACKAGE_DIGITS]))
         if new is not None:
-            changed.append(replace(drug, composition=_merged(drug.composition, new)))
+            changed.append(completed(replace(drug, composition=_merged(drug.composition, new), amounts=None)))
     return changed, sorted(strengths.keys() - fitting)
 
 
@@ -54,7 +56,8 @@ def _merged(old: Composition, new: Composition) -> Composition:
     is_same = old.ingredient.partition("/")[0] == new.ingredient and (
         mme_of_unit(old.ingredient, old.strength) == mme_of_unit(new.ingredient, new.strength)
     )
-    return old if is_same else new._replace(form=old.form)
+    per = "/mL" if counted_in(old.form) == "mL" and new.strength.endswith("mg") else ""
+    return old if is_same else Composition(new.ingredient, new.strength + per, old.form)
 
 
 def _entry(row: list[str], line: int, ndc_digits: int) -> tuple[str, Composition]:
