@@ -15,7 +15,7 @@ from handlers.history.release import report_request, send_report
 from handlers.history.report import list_fills
 from handlers.history.requests import find_known, new_request, store
 from handlers.history.search import persons_of
-from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by
+from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by, shown_to
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.reviews.reviews import note_refusal
@@ -43,7 +43,8 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
         if known is not None:
             return await answer_again(context, known)
         rows, first_day, complete_to = await _newest_days(context, numbers, asker.period)
-        found = await dispensed_by(context.tx, rows, context.policy)
+        found = await dispensed_by(context.tx, rows, context.policy, context.today)
+        found = shown_to(found, is_administrator=asker.sees == "administrator")
         if asker.sees != "administrator":
             await _check_own_numbers(context, found)
     except Refuse as refusal:
@@ -57,11 +58,8 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
     if first_day > asker.period.from_on:
         text = f"These are the newest fills. For the others, ask for the days until {first_day - DAY:%B %-d, %Y}."
         asker = replace(asker, period=Period(from_on=first_day, to_on=asker.period.to_on))
-    report = await list_fills(
-        context.tx, await report_request(context, asker, request), found, context.policy, now=context.now
-    )
-    if complete_to is not None:
-        report = report.model_copy(update={"complete_to": complete_to.astimezone(context.policy.zone)})
+    made_for = await report_request(context, asker, request)
+    report = await list_fills(context.tx, made_for, found, context.policy, now=context.now, complete_to=complete_to)
     patients = await persons_of(context.tx, {(one.record.patient_key, one.record.zip) for one in found})
     return await send_report(context, asker, request, report, [*patients.values()], text)
 

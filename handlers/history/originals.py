@@ -1,48 +1,5 @@
-"""Read what only the text of a record as it was sent still has: addresses, phones, the day sold (rule 50)."""
+"""Keep the names that version 0.1.0 had here. Their home is ``handlers.dispensing.originals``."""
 
-from __future__ import annotations
+from handlers.dispensing.originals import Original, read_original
 
-import json
-from collections.abc import Callable, Mapping
-from typing import Any, Final
-
-from messages.record_layout import JSON_NAMES
-
-Original = Callable[[str], str]
-"""A function that returns the text of an ASAP field, such as ``PAT12``. It is empty if the record does not have the field."""
-_SEGMENTS: Final = ("PAT", "DSP", "PRE")
-
-
-def read_original(text: str) -> Original:
-    """Return the fields of a record, which came in an ASAP file or as JSON."""
-    if text.startswith("{"):
-        return _fields_of_json(json.loads(text))
-    separator = text[3:4]
-    pieces = text.split(_terminator(text, f"DSP{separator}"))
-    segments = {piece[:3]: piece.split(separator) for piece in pieces if piece[:3] in _SEGMENTS}
-
-    def value(field: str) -> str:
-        fields, position = segments.get(field[:3], ()), int(field[3:])
-        return fields[position].strip() if position < len(fields) else ""
-
-    return value
-
-
-def _fields_of_json(record: Mapping[str, Any]) -> Original:
-    def value(field: str) -> str:
-        found: Any = record
-        for name in JSON_NAMES[field].split("."):
-            found = found.get(name)
-            if found is None:
-                return ""
-        return str(found).strip()
-
-    return value
-
-
-def _terminator(text: str, dispensing: str) -> str:
-    """Return the character before the DSP segment. No name or address has it, because a file may not contain it there."""
-    at = text.find(dispensing, 4)
-    while at > 0 and (text[at - 1].isalnum() or text[at - 1] in f" {text[3]}"):
-        at = text.find(dispensing, at + 1)
-    return text[at - 1] if at > 0 else "\n"
+__all__ = ["Original", "read_original"]

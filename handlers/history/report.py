@@ -5,41 +5,22 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from types import MappingProxyType
-from typing import Final, TypeVar, get_args
+from typing import Final, TypeVar
 
-from handlers.history.indicators import (
-    indicators_of,
-    overlap_days,
-    report_policy,
-    rounded_mme,
-    thresholds_of,
-)
+from handlers.history import cautions
+from handlers.history.fills import PAYMENTS, fill_of, is_for_animal
+from handlers.history.indicators import assessment_of, indicators_in, report_policy, thresholds_of
 from handlers.history.oversight import posted_alerts, who_looked
-from handlers.history.people import (
-    Written,
-    identities_of,
-    identity_key,
-    pharmacies_of,
-    prescribers_of,
-    reported_patient,
-    treatment_programmes,
-)
-from handlers.history.supplies import Dispensed, dispensed_to
+from handlers.history.people import identities_of, pharmacies_of, prescribers_of, reported_patient, treatment_programmes
+from handlers.history.supplies import Dispensed, Dispensings, dispensed_to, shown_to
 from handlers.policy import Policy
+from handlers.reviews.assessment import Assessed, Span, assess
+from handlers.reviews.supply import Supply, daily_mme
 from messages.history import Criteria, Period
-from messages.history_report import (
-    Audience,
-    Class,
-    Fill,
-    HistoryReport,
-    Identity,
-    Pharmacy,
-    Prescriber,
-    Similar,
-    Summary,
-)
+from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
 from store.contract import Transaction
+
+__all__ = ["NOTICES", "PAYMENTS", "Registrant", "ReportRequest", "build_report", "list_fills"]
 
 Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
 
@@ -57,14 +38,9 @@ _PATIENT_NOTICES: Final = (
 """Rule 104. A patient may do what they like with their copy."""
 _CLINICAL: Final = frozenset({"treating", "examiner", "administrator"})
 """Who sees amounts of opioids and indicators (rule 98)."""
-PAYMENTS: Final = MappingProxyType(
-    {
-        "01": "Private pay", "02": "Medicaid", "03": "Medicare", "04": "Insurance", "05": "Military or VA",
-        "06": "Workers' compensation", "07": "Indian nations",
-    }
-)  # fmt: skip
-_CLASSES: Final[tuple[Class, ...]] = get_args(Class)
-_UNITS: Final = MappingProxyType({"01": "each", "02": "mL", "03": "g"})
+_RULES: Final[tuple[Rule, ...]] = ("prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme")
+_RULES_FOR_ANIMALS: Final = _RULES[:1]
+"""The factors of MME and the warning against benzodiazepines are made for people."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,30 +69,38 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
         Refuse: There are more fills than a report can hold.
     """
     period, today = request.period, policy.local_date(now)
-    born_on = {request.criteria.date_of_birth.isoformat()} if request.criteria else ()
-    read = await dispensed_to(
-        tx, request.people, born_on=born_on, from_on=period.from_on, to_on=period.to_on, policy=policy
-    )
-    found = list(read.supplies)
-    if request.audience == "investigator":
-        barred = await treatment_programmes(tx, found)
-        found = [one for one in found if one.record.dispenser not in barred]
-    found.sort(key=lambda one: one.supply.ends_on < today)  # what the patient still has comes first, then the newest
-    report = await list_fills(tx, request, found, policy, now=now)
     is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
+    read = await _dispensed(tx, request, policy, today)
+    supplies = [one.supply for one in (*read.supplies, *(read.earlier or ()))]
+    is_animal = any(map(is_for_animal, (*read.supplies[:1], *(read.earlier or ())[:1])))
+    missing = cautions.about_missing(read, request.similar) if is_clinical else []
+    span, limits = Span(period.from_on, min(period.to_on, today), period.to_on >= today), report_policy(policy)
+    rules = _RULES_FOR_ANIMALS if is_animal else _RULES
+    assessed = [assess(rule, supplies, span, limits, is_whole=not missing) for rule in rules if is_clinical]
+    found = _listed(read, span, assessed)
+    found.sort(key=lambda one: one.supply.ends_on < today)  # what the patient still has comes first, then the newest
+    report = await list_fills(tx, request, found, policy, now=now, complete_to=read.complete_to)
     newest = max(found, key=lambda one: one.record.filled_on, default=None)
-    numbers = {one.record.key: no for no, one in enumerate(found, start=1)}
-    limits, supplies = report_policy(policy), [one.supply for one in found]
     similar = request.similar if is_clinical else None
     shown: dict[str, object] = {
-        "complete_to": (read.complete_to or now).astimezone(policy.zone),
         "patient": None if newest is None else reported_patient(newest, report.patients or (), similar, today),
         "patients": None,
-        "summary": _summary(found, today, is_clinical=is_clinical),
     }
     if is_clinical:
-        shown["thresholds"] = thresholds_of(limits)
-        shown["indicators"] = tuple(indicators_of(supplies, numbers, limits, today))
+        numbers = {one.record.key: no for no, one in enumerate(found, start=1)}
+        indicators = tuple(indicators_in(assessed, numbers, limits))
+        is_clear = not is_animal and all(one.is_complete for one in assessed)
+        doubts = cautions.about_patient(report, assessed, numbers, missing, span, is_animal=is_animal)
+        shown |= {
+            "thresholds": thresholds_of(limits),
+            "indicators": indicators if indicators or is_clear else None,
+            "assessments": tuple(map(assessment_of, assessed)),
+            "cautions": doubts,
+            "notices": _notices(request, doubts),
+        }
+        if not is_animal:
+            amounts = _amounts(request, supplies, assessed, today, is_whole=not missing)
+            shown["summary"] = report.summary.model_copy(update=amounts)
     if is_patient or request.audience == "administrator":
         shown["access"] = await who_looked(tx, request.people, policy, is_for_patient=is_patient)
     if request.audience == "administrator":
@@ -124,17 +108,55 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     return report.model_copy(update=shown)
 
 
+async def _dispensed(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> Dispensings:
+    """Return the supplies that this audience may see. Investigators get only those of the approved period (rules 97, 98)."""
+    is_investigator, is_administrator = request.audience == "investigator", request.audience == "administrator"
+    read = await dispensed_to(
+        tx,
+        request.people,
+        born_on={request.criteria.date_of_birth.isoformat()} if request.criteria else (),
+        from_on=request.period.from_on,
+        to_on=request.period.to_on,
+        policy=policy,
+        today=today,
+        with_earlier=not is_investigator,
+    )
+    found = shown_to(read.supplies, is_administrator=is_administrator)
+    if is_investigator:
+        barred = await treatment_programmes(tx, found)
+        found = [one for one in found if one.record.dispenser not in barred]
+    earlier = read.earlier and shown_to(read.earlier, is_administrator=is_administrator)
+    return Dispensings(found, read.complete_to, earlier)
+
+
+def _listed(read: Dispensings, span: Span, assessed: Sequence[Assessed]) -> list[Dispensed]:
+    """Return the fills of the period, and earlier ones that reach into it or that an indicator names."""
+    named = {cause.key for one in assessed for time in one.times for cause in time.causes}
+    return [*read.supplies, *(one for one in read.earlier or () if span.meets(one.supply) or one.supply.key in named)]
+
+
 async def list_fills(
-    tx: Transaction, request: ReportRequest, found: Sequence[Dispensed], policy: Policy, *, now: datetime
+    tx: Transaction,
+    request: ReportRequest,
+    found: Sequence[Dispensed],
+    policy: Policy,
+    *,
+    now: datetime,
+    complete_to: datetime | None = None,
 ) -> HistoryReport:
     """Return a report of these fills in this order, whoever the patients are."""
     is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
     identities = identities_of(sorted(found, key=lambda one: one.record.filled_on, reverse=True))
     prescribers, pharmacies = prescribers_of(found), await pharmacies_of(tx, found)
+    fills = tuple(
+        fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
+        for no, one in enumerate(found, start=1)
+    )
+    doubts = cautions.about_fills(fills, is_pending=complete_to is not None)
     return HistoryReport(
         report_id=request.report_id,
         made_at=now.astimezone(policy.zone),
-        complete_to=now.astimezone(policy.zone),
+        complete_to=(complete_to or now).astimezone(policy.zone),
         criteria=request.criteria,
         period=request.period,
         made_for=request.made_for,
@@ -143,99 +165,46 @@ async def list_fills(
         state=policy.state_name,
         subject=request.subject or None,
         patients=tuple(identities.values()),
-        summary=_summary(found, policy.local_date(now), is_clinical=False),
-        fills=tuple(
-            _fill(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
-            for no, one in enumerate(found, start=1)
-        ),
+        summary=_summary(found),
+        cautions=doubts,
+        fills=fills,
         prescribers=tuple(_without(one, "dea", "npi") if is_patient else one for one in prescribers.values()),
         pharmacies=tuple(
             _without(one, "reported_to", *(("dea", "npi") if is_patient else ())) if not is_clinical else one
             for one in pharmacies.values()
         ),
-        notices=_PATIENT_NOTICES if is_patient else NOTICES,
+        notices=_notices(request, doubts),
     )
 
 
-def _fill(
-    no: int,
-    one: Dispensed,
-    identities: Mapping[Written, Identity],
-    prescribers: Mapping[str, Prescriber],
-    pharmacies: Mapping[str, Pharmacy],
-    *,
-    is_clinical: bool,
-) -> Fill:
-    record, row, value = one.record, one.row, one.original
-    name, strength, form = _names(one)
-    refills = value("DSP04")
-    return Fill(
-        no=no,
-        identity=identities[identity_key(one)].no,
-        prescriber=prescribers[record.prescriber].no,
-        pharmacy=pharmacies[record.dispenser].no,
-        filled_on=one.supply.filled_on,
-        written_on=date.fromisoformat(record.written_on),
-        sold_on=_day(value("DSP17")),
-        starts_on=one.supply.starts_on,
-        ends_on=one.supply.ends_on,
-        prescription_number=record.prescription_number,
-        fill_number=record.fill_number,
-        refills_authorized=int(refills) if refills.isdecimal() else None,
-        partial_fill=record.partial_fill,
-        quantity=record.quantity,
-        unit=_UNITS.get(value("DSP11"), ""),
-        days_supply=record.days_supply,
-        payment=PAYMENTS.get(row["payment_type"], "Other"),
-        marks=tuple(mark.partition(":")[0] for mark in row["marks"].split()),
-        drug=name,
-        strength=strength,
-        form=form,
-        schedule=min((drug.schedule for drug in one.drugs if drug.schedule), default=""),
-        ndc=row["product_id"],
-        drug_class=_class(one),
-        mme_per_day=rounded_mme(one.supply) if is_clinical else None,
-    )
+def _notices(request: ReportRequest, doubts: Sequence[Caution]) -> tuple[str, ...]:
+    """Return the texts of a report. They repeat the cautions, because a client of version 0.1.0 does not know that field."""
+    return *(_PATIENT_NOTICES if request.audience == "patient" else NOTICES), *(one.text for one in doubts)
 
 
-def _names(one: Dispensed) -> tuple[str, str, str]:
-    """Return name, strength and form as a doctor reads them: Methylphenidate ER, 36 mg, tablet."""
-    if len(one.record.products) > 1:
-        parts = [drug.composition.ingredient or drug.name for drug in one.drugs] or ["unknown drugs"]
-        return f"Compound of {' and '.join(dict.fromkeys(parts))}", "", "compound"
-    if not one.drugs:
-        return f"Drug {one.record.product_id}", "", ""
-    drug = one.drugs[0]
-    ingredient, strength, form = drug.composition
-    if not ingredient:
-        return drug.name, strength, form
-    name = ingredient[:1].upper() + ingredient[1:]
-    return (f"{name} ER", strength, form[3:]) if form.startswith("ER ") else (name, strength, form)
-
-
-def _class(one: Dispensed) -> Class:
-    return next((name for name in _CLASSES if one.supply.holds(name)), "other")
-
-
-def _day(text: str) -> date | None:
-    try:
-        return date.fromisoformat(text) if text else None
-    except ValueError:
-        return None  # the record has a warning
-
-
-def _summary(found: Sequence[Dispensed], today: date, *, is_clinical: bool) -> Summary:
-    active = [one.supply for one in found if one.supply.covers(today) and one.supply.holds("opioid")]
+def _summary(found: Sequence[Dispensed]) -> Summary:
     return Summary(
         prescriptions=len({one.record.key[:2] for one in found}),
         fills=len(found),
         prescribers=len({one.record.prescriber for one in found}),
         pharmacies=len({one.record.dispenser for one in found}),
         private_pay=sum(one.row["payment_type"] == "01" for one in found),
-        active_mme=round(sum(rounded_mme(one) or 0 for one in active), 1) if is_clinical else None,
-        mme_is_complete=all(rounded_mme(one) is not None for one in active) if is_clinical else None,
-        overlap_days=overlap_days([one.supply for one in found], today) if is_clinical else None,
     )
+
+
+def _amounts(
+    request: ReportRequest, supplies: Sequence[Supply], assessed: Sequence[Assessed], today: date, *, is_whole: bool
+) -> Mapping[str, object]:
+    """Return the clinical part of the summary. A period in the past lacks the fills that may be active today."""
+    _, overlap, mme = assessed
+    is_current = request.period.to_on >= today
+    is_complete = is_whole and is_current and all(one.ends_on < today for one in mme.unassessed)
+    active = sum(daily_mme(one) or 0 for one in supplies if one.covers(today))
+    return {
+        "active_mme": None if request.audience == "examiner" and not is_current else round(float(active), 1),
+        "mme_is_complete": is_complete,
+        "overlap_days": None if overlap.result == "cannot_tell" else int(overlap.highest),
+    }
 
 
 def _without(one: Registrant, *names: str) -> Registrant:

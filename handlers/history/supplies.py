@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Final
 
-from handlers.history.originals import Original, read_original
+from handlers.dispensing.originals import Original, read_original
 from handlers.outcomes import Refuse
 from handlers.policy import Policy
-from handlers.reviews.clinical_alerts import Supply, in_sequence
 from handlers.reviews.patient_identity import KEY_DIGITS, PatientLookup, concerned_by
 from handlers.reviews.projection import record_in
+from handlers.reviews.refills import with_refills
+from handlers.reviews.supply import REACH_DAYS, Supply, supply_of
+from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
 from store.dispensing import drugs
-from store.dispensing.drugs import UNKNOWN, Drug
+from store.dispensing.drugs import Drug, Knowledge
 from store.history import fills
 from store.reviews import patients
-from store.reviews.treatments import PatientRecord, RecordKey
+from store.reviews.treatments import PatientRecord
 
 FILLS_MAX: Final = 2000
-_UNLISTED: Final = Drug("", "", "", "", "any_supply", for_animals=True)
+_ROWS_MAX: Final = 10_000
+"""So many records are read for a report, with those before its period."""
+_NOTHING_KNOWN: Final = Knowledge({}, {})
+
+Read = tuple[PatientRecord, Row]
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,54 +39,90 @@ class Dispensed:
     original: Original
     drugs: tuple[Drug, ...]
     supply: Supply
+    known: Knowledge = _NOTHING_KNOWN
 
 
 @dataclass(frozen=True, slots=True)
 class Dispensings:
-    """The supplies of a patient, newest first. Records that came after ``complete_to`` may be missing."""
+    """The supplies of a patient, newest first. Records that came after ``complete_to`` may be missing.
+
+    ``earlier`` were filled before the period. It is None if they were not read.
+    """
 
     supplies: Sequence[Dispensed]
     complete_to: datetime | None
+    earlier: Sequence[Dispensed] | None = None
 
 
 async def dispensed_to(
-    tx: Transaction, people: Collection[str], *, born_on: Collection[str], from_on: date, to_on: date, policy: Policy
+    tx: Transaction,
+    people: Collection[str],
+    *,
+    born_on: Collection[str],
+    from_on: date,
+    to_on: date,
+    policy: Policy,
+    today: date = date.max,
+    with_earlier: bool = False,
 ) -> Dispensings:
-    """Return all supplies of these patient ids that were filled between two days.
+    """Return all supplies of these patient ids that were filled between two days, and on request those that may reach into them.
 
     Records that arrived a moment ago are searched by birth date: ``born_on``, and those in older records.
 
     Raises:
         Refuse: There are more than ``FILLS_MAX``.
     """
-    whose = await _whose(tx, people)
-    keys = whose.by_key(dict.fromkeys(people, ""))
-    unread = await fills.unread(tx, born_on, from_on=from_on, to_on=to_on)
-    known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=FILLS_MAX + 1)
-    if others := {row["patient_born_on"] for row in known or await fills.newest(tx, keys)}.difference(born_on):
-        return await dispensed_to(
-            tx, people, born_on=others.union(born_on), from_on=from_on, to_on=to_on, policy=policy
-        )
-    records = [(record_in(row), row) for row in (*known, *unread.rows)]
-    found = {record.key: (record, row) for record, row in records if whose.owner_of(record) in people}
-    if len(found) > FILLS_MAX:
+    first_day = from_on.isoformat()
+    reach = max(REACH_DAYS, policy.alert_window_days) if with_earlier else 0
+    read = await _read(tx, people, born_on, date.fromisoformat(plus(first_day, -reach)), to_on)
+    if read is None and with_earlier:
+        read, with_earlier = await _read(tx, people, born_on, from_on, to_on), False
+    count = 0 if read is None else sum(record.filled_on >= first_day for record, _ in read[0])
+    if read is None or count > FILLS_MAX:
         raise Refuse(
             "too_many_fills", f"There are more than {FILLS_MAX:,} fills. Ask for a shorter period.", field="period"
         )
-    newest_first = sorted(found.values(), key=lambda one: (one[0].filled_on, one[0].key), reverse=True)
-    known_drugs = await _drugs_of(tx, [record for record, _ in newest_first])
-    return Dispensings(_with_drugs(newest_first, known_drugs, policy), unread.complete_to)
+    newest_first, complete_to = read
+    found = _with_drugs(newest_first, await _knowledge(tx, newest_first), today)
+    return Dispensings(found[:count], complete_to, found[count:] if with_earlier else None)
 
 
-async def dispensed_by(tx: Transaction, rows: Sequence[Row], policy: Policy) -> list[Dispensed]:
+async def _read(
+    tx: Transaction, people: Collection[str], born_on: Collection[str], from_on: date, to_on: date
+) -> tuple[Sequence[Read], datetime | None] | None:
+    """Return the records, newest first, and until when they are complete; None if there are too many."""
+    whose = await _whose(tx, people)
+    keys = whose.by_key(dict.fromkeys(people, ""))
+    unread = await fills.unread(tx, born_on, from_on=from_on, to_on=to_on)
+    known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
+    if len(known) > _ROWS_MAX:
+        return None
+    if others := {row["patient_born_on"] for row in known or await fills.newest(tx, keys)}.difference(born_on):
+        return await _read(tx, people, others.union(born_on), from_on, to_on)
+    records = [(record_in(row), row) for row in (*known, *unread.rows)]
+    found = {record.key: (record, row) for record, row in records if whose.owner_of(record) in people}
+    return sorted(found.values(), key=lambda one: (one[0].filled_on, one[0].key), reverse=True), unread.complete_to
+
+
+async def dispensed_by(
+    tx: Transaction,
+    rows: Sequence[Row],
+    policy: Policy,  # noqa: ARG001 - as in version 0.1.0
+    today: date = date.max,
+) -> list[Dispensed]:
     """Return the supplies in these records, in the same order, whoever the patients are."""
     found = [(record_in(row), row) for row in rows]
-    known_drugs = await _drugs_of(tx, [record for record, _ in found])
-    by_patient: dict[str, list[tuple[PatientRecord, Row]]] = {}
+    known = await _knowledge(tx, found)
+    by_patient: dict[str, list[Read]] = {}
     for one in found:
         by_patient.setdefault(one[0].patient_key, []).append(one)
-    supplies = {one.record.key: one for group in by_patient.values() for one in _with_drugs(group, known_drugs, policy)}
+    supplies = {one.record.key: one for group in by_patient.values() for one in _with_drugs(group, known, today)}
     return [supplies[record.key] for record, _ in found]
+
+
+def shown_to(found: Iterable[Dispensed], *, is_administrator: bool) -> list[Dispensed]:
+    """Leave out what is collected, but shown to administrators only (rule 88)."""
+    return [one for one in found if is_administrator or not one.supply.is_hidden]
 
 
 async def _whose(tx: Transaction, people: Collection[str]) -> PatientLookup:
@@ -91,33 +133,16 @@ async def _whose(tx: Transaction, people: Collection[str]) -> PatientLookup:
     return PatientLookup.each_alone(keys)
 
 
-async def _drugs_of(tx: Transaction, records: Sequence[PatientRecord]) -> Mapping[RecordKey, tuple[Drug, ...]]:
-    known = await drugs.by_ndc(tx, {product for record in records for product in record.products}) or {}
-    return {record.key: tuple(known[product] for product in record.products if product in known) for record in records}
+async def _knowledge(tx: Transaction, found: Iterable[Read]) -> Knowledge:
+    return await drugs.knowledge_of(tx, {product for record, _ in found for product in record.products})
 
 
-def _with_drugs(
-    found: Sequence[tuple[PatientRecord, Row]], drugs_of: Mapping[RecordKey, tuple[Drug, ...]], policy: Policy
-) -> list[Dispensed]:
-    """Return the supplies of one patient. An early refill starts when the earlier supply ends."""
-    supplies = in_sequence([_supply(record, drugs_of[record.key]) for record, _ in found], policy)
-    used = {supply.key: supply for supply in supplies}
+def _with_drugs(found: Sequence[Read], known: Knowledge, today: date) -> list[Dispensed]:
+    """Return the supplies of one patient, in the same order. An early refill may wait for the supply before."""
+    read = [(record, row, read_original(row["original"])) for record, row in found]
+    supplies = [supply_of(record, row["original"], fields, known, today) for record, row, fields in read]
+    used = {supply.key: supply for supply in with_refills(supplies)}
     return [
-        Dispensed(record, row, read_original(row["original"]), drugs_of[record.key], used[record.key])
-        for record, row in found
+        Dispensed(record, row, fields, supply.drugs, used[supply.key], known)
+        for (record, row, fields), supply in zip(read, supplies, strict=True)
     ]
-
-
-def _supply(record: PatientRecord, of: Iterable[Drug]) -> Supply:
-    """Return the supply for the clinical rules. How much of an opioid one unit of a compound has is unknown."""
-    parts = tuple(of) if len(record.products) == 1 else tuple(replace(one, composition=UNKNOWN) for one in of)
-    filled_on = date.fromisoformat(record.filled_on)
-    return Supply(
-        record.key,
-        record.prescriber,
-        filled_on,
-        filled_on,
-        record.days_supply,
-        parts or (_UNLISTED,),
-        record.product_id,
-    )

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from handlers.dispensing.originals import read_original
+from handlers.dispensing.products import completed
+from handlers.reviews.supply import stated_schedules
 from handlers.reviews.treatments import SCHEDULES
 from store.contract import Transaction
-from store.dispensing.drugs import by_ndc
+from store.dispensing import drugs
+from store.reviews import supplies
 from store.reviews.treatments import PatientRecord
 
 Supplied = tuple[str, PatientRecord, str]
@@ -14,14 +18,29 @@ Supplied = tuple[str, PatientRecord, str]
 
 
 async def with_schedules(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[Supplied]:
-    """Return the records that raise duties, with their schedules."""
+    """Return the records that raise duties, with their schedules.
+
+    If the drug table lacks a drug, the schedule counts that the record gives. Without any table, no record raises a duty.
+    """
     having_duty = [one for one in records if one[1].has_duty]
     products = {product: product.split() for product in {record.product_id for _, record in having_duty}}
-    drugs = await by_ndc(tx, {ndc for ndcs in products.values() for ndc in ndcs}) or {}
-    schedules = {
-        product: _strictest(drugs[ndc].schedule for ndc in ndcs if ndc in drugs) for product, ndcs in products.items()
+    known = await drugs.knowledge_of(tx, {ndc for ndcs in products.values() for ndc in ndcs})
+    if not known.monitored and await drugs.by_ndc(tx, ()) is None:
+        return []
+    listed = {
+        product: _strictest(completed(known.monitored[ndc]).schedule for ndc in ndcs if ndc in known.monitored)
+        for product, ndcs in products.items()
     }
-    return [(patient, record, found) for patient, record in having_duty if (found := schedules[record.product_id])]
+    unknown = {product for product, ndcs in products.items() if not all(ndc in known for ndc in ndcs)}
+    texts = await supplies.originals(tx, [record.key for _, record in having_duty if record.product_id in unknown])
+    found = []
+    for patient, record in having_duty:
+        schedule = listed[record.product_id]
+        if texts and (text := texts.get(record.key)):
+            schedule = _strictest({schedule, *stated_schedules(record, text, read_original(text), known)})
+        if schedule:
+            found.append((patient, record, schedule))
+    return found
 
 
 def _strictest(schedules: Iterable[str]) -> str:

@@ -32,14 +32,14 @@ def of(day: int, number: str, **fields: Any) -> dict[str, Any]:
 
 
 async def report(
-    store: Store, audience: Audience = "treating", *people: str, from_on: str = "2025-06-16"
+    store: Store, audience: Audience = "treating", *people: str, from_on: str = "2025-06-16", to_on: str = "2026-06-15"
 ) -> HistoryReport:
     """Return Robin's report of today."""
     request = ReportRequest(
         report_id="H2026-000001",
         people=set(people or [ROBIN]),
         criteria=Criteria(last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1)),
-        period=Period(from_on=date.fromisoformat(from_on), to_on=date(2026, 6, 15)),
+        period=Period(from_on=date.fromisoformat(from_on), to_on=date.fromisoformat(to_on)),
         audience=audience,
         made_for="Ada Sample",
         role="prescriber",
@@ -75,7 +75,7 @@ async def test_rule_88_a_report_answers_what_a_doctor_asks(store: Store) -> None
         "Alprazolam", "0.5 mg", "benzodiazepine", "Private pay",
     )  # fmt: skip
     assert (second.drug, second.strength, second.mme_per_day, second.schedule) == ("Oxycodone", "10 mg", 30, "II")
-    assert (second.sold_on, second.refills_authorized, second.ends_on) == (date(2026, 6, 2), 2, date(2026, 6, 30))
+    assert (second.sold_on, second.refills_authorized, second.ends_on) == (date(2026, 6, 2), 2, date(2026, 7, 1))
     (danger,) = found.indicators or ()
     assert (danger.rule, danger.day, danger.last_day, danger.value, danger.fills) == (
         "opioid_with_benzodiazepine", date(2026, 6, 10), date(2026, 6, 15), 6, (1, 2),
@@ -115,7 +115,7 @@ async def test_rule_93_an_opioid_of_unknown_strength_never_counts_as_zero(store:
     await store.write(lambda tx: drugs.put_all(tx, [drug(OPIOID, "II", "opioid")], now=NOW))
     await bring(store, of(1, "701"), of(2, "702", product_id=UNKNOWN))
     found = await report(store)
-    assert [fill.drug for fill in found.fills] == [f"Drug {UNKNOWN}", "Made-up"]
+    assert [fill.drug for fill in found.fills] == [f"Unknown drug {UNKNOWN}", "Made-up"]
     assert (found.fills[1].mme_per_day, found.summary.mme_is_complete) == (None, False)
 
 
@@ -151,4 +151,4 @@ async def test_more_fills_than_a_report_holds_are_refused(store: Store, monkeypa
     await bring_month(store)
     with pytest.raises(Refuse, match="shorter period"):
         await report(store)
-    assert len((await report(store, from_on="2026-06-05")).fills) == 1
+    assert len((await report(store, from_on="2026-06-05")).fills) == 2  # one of them reaches into the period

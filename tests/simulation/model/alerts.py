@@ -18,9 +18,9 @@ OPIOIDS: Mapping[str, Fraction] = {
 """The opioids of the month, and the morphine milligram equivalents of one unit:
 tramadol, oxycodone, oxymorphone, codeine (1 mL)."""
 BENZODIAZEPINES = ("00228207810", "00591024001")
-SCHEDULED = (*OPIOIDS, *BENZODIAZEPINES, "99901000100")
+NALOXONE = "99901000500"
 SAVED_UP = timedelta(days=30)
-"""An early refill waits at most so long until the earlier supply ends."""
+"""No refill of the month waits longer until the earlier supply ends."""
 WINDOW, PRESCRIBERS, DISPENSERS, DAILY_MME = timedelta(days=90), 6, 7, 90
 TOLD_LATE = timedelta(days=7)
 
@@ -42,7 +42,7 @@ class Alerts:
         """Update the crossings. One that disappears and comes back is new."""
         by_patient: dict[str, list[Line]] = {}
         for line in lines:
-            if line.ndc in SCHEDULED:
+            if line.ndc != NALOXONE:
                 by_patient.setdefault(self.patients.of(line.patient), []).append(line)
         for patient in sorted(by_patient.keys() | self._seen.keys()):
             mine = by_patient.get(patient, [])
@@ -114,14 +114,21 @@ def _much(known: Sequence[Line], day: date) -> Sequence[Line]:
 
 
 def _current(known: Sequence[Line], day: date) -> Sequence[Line]:
-    """Return what the patient uses on a day. An early refill begins when the earlier supply of that drug and prescriber ends."""
-    ends: dict[tuple[str, str], list[tuple[date, date]]] = {}
+    """Return what the patient uses on a day.
+
+    A refill of the same drug and prescriber in the last quarter of a supply begins when that ends. An earlier one adds up. Each
+    supply is continued once. The month has too few refills for a habit of being early.
+    """
+    uncontinued: dict[tuple[str, str], list[tuple[date, int]]] = {}
     current = []
-    for one in sorted(known, key=lambda one: one.filled_on):
-        earlier = ends.setdefault((one.prescriber, one.ndc), [])
-        begins = max([one.filled_on, *(end for filled_on, end in earlier if filled_on < one.filled_on)])
-        begins = min(begins, one.filled_on + SAVED_UP)
-        earlier.append((one.filled_on, begins + one.days * DAY))
+    for one in sorted(known, key=lambda one: (one.filled_on, one.key)):
+        earlier = uncontinued.setdefault((one.prescriber, one.ndc), [])
+        next_to_end = min(((end, days) for end, days in earlier if end > one.filled_on), default=None)
+        begins = one.filled_on
+        if next_to_end and next_to_end[0] - one.filled_on <= next_to_end[1] * DAY / 4:
+            earlier.remove(next_to_end)
+            begins = next_to_end[0]
+        earlier.append((begins + one.days * DAY, one.days))
         if begins <= day < begins + one.days * DAY:
             current.append(one)
     return current

@@ -96,10 +96,10 @@ def test_an_early_refill_starts_when_the_earlier_supply_ends() -> None:
     assert [one.raised_on for one in alerts_of([*refills, supply(29, prescriber="P2")], policy)] == [on(29)]
 
 
-def test_a_patient_saves_up_at_most_30_days() -> None:
-    """Three refills on the first days: the last one starts after 30 days at the latest, beside the one before."""
+def test_refills_on_the_first_days_add_up() -> None:
+    """The second supply of a month, one day after the first, doubles what was dispensed for that day."""
     policy = Policy(alert_daily_mme=60)
-    assert [one.raised_on for one in alerts_of([supply(0), supply(1), supply(2)], policy)] == [on(32)]
+    assert [one.raised_on for one in alerts_of([supply(0), supply(1), supply(2)], policy)] == [on(1)]
 
 
 def test_rule_29_factors_follow_the_guideline() -> None:

@@ -1,0 +1,78 @@
+"""Say what a report does not know (rule 93)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from handlers.history.supplies import Dispensings
+from handlers.reviews.assessment import Assessed, Span
+from messages.history_report import Caution, Fill, HistoryReport, Similar
+from store.reviews.treatments import RecordKey
+
+_NAMED_MAX: Final = 10
+_PENDING: Final = Caution(
+    code="records_pending",
+    text="The newest records from pharmacies are not in this report yet. Ask again in a few minutes.",
+)
+_SIMILAR: Final = Caution(
+    code="similar_persons",
+    text="Another record could be the same patient. Its fills are not in this report and were not assessed.",
+)
+_EARLIER: Final = Caution(
+    code="earlier_fills",
+    text="There are too many fills before this period to read. Supplies that reach into it were not assessed.",
+)
+_ANIMAL: Final = Caution(
+    code="animal",
+    text="This patient is an animal. Daily MME and opioid with benzodiazepine apply to people and were not assessed.",
+)
+
+
+def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ...]:
+    """Return the cautions that every reader gets, in every kind of report."""
+    found = [_PENDING] if is_pending else []
+    if unknown := tuple(one.no for one in fills if one.is_unknown):
+        text = f"Unknown drug in {_fills(unknown)}. It may be an opioid or any other controlled drug. Ask the pharmacy."
+        found.insert(0, Caution(code="unknown_drug", text=text, fills=unknown))
+    return tuple(found)
+
+
+def about_missing(read: Dispensings, similar: Sequence[Similar]) -> list[Caution]:
+    """Return the reasons why a patient may have fills that the report lacks."""
+    reasons = (_SIMILAR, bool(similar)), (_PENDING, read.complete_to is not None), (_EARLIER, read.earlier is None)
+    return [caution for caution, applies in reasons if applies]
+
+
+def about_patient(
+    report: HistoryReport,
+    assessed: Sequence[Assessed],
+    numbers: Mapping[RecordKey, int],
+    missing: Sequence[Caution],
+    span: Span,
+    *,
+    is_animal: bool,
+) -> tuple[Caution, ...]:
+    """Return all cautions for a reader who gets indicators."""
+    found = [one for one in report.cautions if one not in missing]
+    unsure = {supply.key for one in assessed for supply in one.unassessed if not supply.is_unknown}
+    if unsure:
+        fills = tuple(sorted(numbers[key] for key in unsure if key in numbers))
+        text = f"Unknown dose in {_fills(fills)}. The daily MME and the days of overlap may be higher than shown."
+        found.append(Caution(code="unknown_dose", text=text, fills=fills))
+    found += missing
+    if is_animal:
+        found.append(_ANIMAL)
+    if not span.is_today:
+        text = f"The period ends on {span.last_on:%B %-d, %Y}. This report says nothing about fills after that day."
+        found.append(Caution(code="past_period", text=text))
+    return tuple(found)
+
+
+def _fills(numbers: Sequence[int]) -> str:
+    if not numbers:
+        return "a fill before this period"
+    if len(numbers) > _NAMED_MAX:
+        return f"{len(numbers)} fills"
+    *first, last = map(str, numbers)
+    return f"fills {', '.join(first)} and {last}" if first else f"fill {last}"

@@ -1,0 +1,111 @@
+"""Describe one fill as a report shows it (rule 88)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import date
+from types import MappingProxyType
+from typing import Final, get_args
+
+from handlers.dispensing.doses import unit_of
+from handlers.history.indicators import rounded_mme
+from handlers.history.people import Written, identity_key
+from handlers.history.supplies import Dispensed
+from handlers.reviews.patient_identity import is_animal
+from handlers.reviews.supply import day_in, stated_schedules
+from messages.history_report import Class, Fill, Identity, Pharmacy, Prescriber
+
+PAYMENTS: Final = MappingProxyType(
+    {
+        "01": "Private pay", "02": "Medicaid", "03": "Medicare", "04": "Insurance", "05": "Military or VA",
+        "06": "Workers' compensation", "07": "Indian nations",
+    }
+)  # fmt: skip
+_CLASSES: Final[tuple[Class, ...]] = get_args(Class)
+_UNITS: Final = MappingProxyType({"01": "each", "02": "mL", "03": "g"})
+
+
+def fill_of(
+    no: int,
+    one: Dispensed,
+    identities: Mapping[Written, Identity],
+    prescribers: Mapping[str, Prescriber],
+    pharmacies: Mapping[str, Pharmacy],
+    *,
+    is_clinical: bool,
+) -> Fill:
+    """Return a fill. Only a clinical reader gets its daily amounts, and how early it was (rule 98)."""
+    record, row, value, supply = one.record, one.row, one.original, one.supply
+    name, strength, form = _names(one)
+    refills = value("DSP04")
+    product = one.drugs[0] if one.drugs and supply.kind == "ndc" else None
+    mg_per_day = supply.dose.buprenorphine_mg if is_clinical and supply.dose else None
+    mme_per_day = rounded_mme(supply) if is_clinical else None
+    return Fill(
+        no=no,
+        identity=identities[identity_key(one)].no,
+        prescriber=prescribers[record.prescriber].no,
+        pharmacy=pharmacies[record.dispenser].no,
+        filled_on=date.fromisoformat(record.filled_on),
+        written_on=date.fromisoformat(record.written_on),
+        sold_on=day_in(value("DSP17")),
+        starts_on=supply.starts_on,
+        ends_on=supply.ends_on,
+        prescription_number=record.prescription_number,
+        fill_number=record.fill_number,
+        refills_authorized=int(refills) if refills.isdecimal() else None,
+        partial_fill=record.partial_fill,
+        quantity=record.quantity,
+        unit=_UNITS.get(value("DSP11")) or (unit_of(product) if product else ""),
+        days_supply=record.days_supply,
+        payment=PAYMENTS.get(row["payment_type"], "Other"),
+        marks=tuple(mark.partition(":")[0] for mark in row["marks"].split()),
+        drug=name,
+        strength=strength,
+        form=form,
+        schedule=_schedule(one),
+        ndc=row["product_id"],
+        drug_class=next((name for name in _CLASSES if supply.holds(name)), "other"),
+        mme_per_day=None if mme_per_day is None or is_for_animal(one) else mme_per_day,
+        mg_per_day=None if mg_per_day is None else round(float(mg_per_day), 2),
+        route=product.route if product else "",
+        days_early=supply.days_early if is_clinical else None,
+        is_compound=supply.kind == "compound",
+        is_sedative=any(drug.is_sedative for drug in one.drugs),
+        is_unknown=supply.is_unknown,
+    )
+
+
+def is_for_animal(one: Dispensed) -> bool:
+    """Tell whether a fill is an animal's. Its name says so too, because the species is optional."""
+    return is_animal(one.row["species"]) or bool(one.original("PAT23"))
+
+
+def _names(one: Dispensed) -> tuple[str, str, str]:
+    """Return name, strength and form as a doctor reads them: Methylphenidate ER, 36 mg, tablet."""
+    kind, number = one.supply.kind, one.record.product_id
+    if kind == "cannabis":
+        return "Cannabis", "", ""
+    if kind == "compound":
+        parts = [drug.composition.ingredient or drug.name for drug in one.drugs]
+        parts += ["unknown drugs"] if one.supply.is_unknown else []
+        parts = parts or [one.known.unmonitored[ndc] for ndc in one.record.products]
+        return f"Compound of {' and '.join(dict.fromkeys(parts))}", "", "compound"
+    if one.supply.is_unknown:
+        return f"Unknown drug {f'({one.drugs[0].name})' if one.drugs else number}".strip(), "", ""
+    if not one.drugs:
+        return one.known.unmonitored[number] or f"Drug {number}", "", ""
+    drug = one.drugs[0]
+    ingredient, strength, form = drug.composition
+    if not ingredient:
+        return drug.name, strength, form
+    name = ingredient[:1].upper() + ingredient[1:]
+    return (f"{name} ER", strength, form[3:]) if form.startswith("ER ") else (name, strength, form)
+
+
+def _schedule(one: Dispensed) -> str:
+    """Return the strictest schedule. For what the drug table does not know, the record's own word counts."""
+    schedules = {drug.schedule for drug in one.drugs if drug.schedule}
+    if one.supply.is_unknown or one.supply.kind == "cannabis":
+        schedules |= stated_schedules(one.record, one.row["original"], one.original, one.known)
+    return min(schedules, default="")

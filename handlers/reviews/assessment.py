@@ -1,0 +1,134 @@
+"""Assess a patient: each indicator is reached, is not reached, or nobody can tell (rules 92, 93).
+
+What is known can only prove that a threshold was reached. That it was not reached needs every supply to be known.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import date
+from operator import attrgetter
+
+from handlers.policy import Policy
+from handlers.reviews.clinical_alerts import Level, Rule, counted_days, levels_of, reached
+from handlers.reviews.refills import WAITING_SHARE
+from handlers.reviews.supply import Supply, daily_mme
+from messages.history_report import Result
+
+
+@dataclass(frozen=True, slots=True)
+class Reached:
+    """A threshold was reached on these days. ``causes`` made the highest value, or today's if it is still reached."""
+
+    first_on: date
+    last_on: date
+    value: float
+    causes: Sequence[Supply]
+
+
+@dataclass(frozen=True, slots=True)
+class Assessed:
+    """What is known about one rule. Unless ``is_complete``, its numbers are lower bounds.
+
+    ``unassessed`` are the supplies that could change it.
+    """
+
+    rule: Rule
+    times: Sequence[Reached]
+    highest: float
+    dispensers: int
+    unassessed: Sequence[Supply]
+    is_complete: bool
+
+    @property
+    def result(self) -> Result:
+        """Return one of the three results."""
+        if self.times:
+            return "reached"
+        return "not_reached" if self.is_complete else "cannot_tell"
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """The days that are assessed. ``is_today`` tells whether the last is today."""
+
+    first_on: date
+    last_on: date
+    is_today: bool = True
+
+    def meets(self, supply: Supply) -> bool:
+        """Tell whether the patient had a supply on one of these days."""
+        return supply.received_on <= self.last_on and supply.ends_on >= self.first_on
+
+
+def assess(rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *, is_whole: bool = True) -> Assessed:
+    """Assess one rule on supplies that ``with_refills`` has placed. Without ``is_whole``, the patient may have others."""
+    levels = [
+        one._replace(first_on=max(one.first_on, span.first_on), last_on=min(one.last_on, span.last_on))
+        if one.first_on < span.first_on or one.last_on > span.last_on
+        else one
+        for one in levels_of(rule, supplies, policy)
+        if one.last_on >= span.first_on and one.first_on <= span.last_on
+    ]
+    times = [_time(rule, run, supplies, span, policy) for run in reached(levels)]
+    highest = max((one.value for one in levels), default=0)
+    unassessed: list[Supply] = []
+    if rule != "prescribers_and_dispensers":
+        unassessed = [one for one in supplies if one.is_unknown and span.meets(one)]
+    if rule == "daily_mme":
+        unassessed += [one for one in supplies if lacks_dose(one) and not one.is_unknown and span.meets(one)]
+    elif rule == "opioid_with_benzodiazepine":
+        highest = sum(one.value for one in times)
+        unassessed += () if times or unassessed else _may_wait_into_overlap(supplies, span)
+    dispensers = max((one.dispensers for one in levels), default=0)
+    return Assessed(rule, times, highest, dispensers, unassessed, is_whole and not unassessed)
+
+
+def lacks_dose(supply: Supply) -> bool:
+    """Tell whether a supply has an opioid whose daily MME is unknown."""
+    return daily_mme(supply) is None and supply.holds("opioid")
+
+
+def _time(rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Span, policy: Policy) -> Reached:
+    first_on, last_on = run[0].first_on, run[-1].last_on
+    if span.is_today and last_on == span.last_on:
+        level, day = run[-1], last_on
+    else:
+        level = max(run, key=attrgetter("value"))
+        day = level.first_on
+    causes = [one for one in supplies if (days := counted_days(rule, one, policy)) and days[0] <= day <= days[1]]
+    if rule == "opioid_with_benzodiazepine":
+        return Reached(first_on, last_on, (last_on - first_on).days + 1, causes)
+    return Reached(first_on, last_on, level.value, [one for one in causes if rule != "daily_mme" or daily_mme(one)])
+
+
+def _may_wait_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Supply]:
+    """Return the supplies of unknown strength that could make an opioid meet a benzodiazepine.
+
+    Without the strength, nobody knows whether another product of that prescriber is a refill, which waits and ends later.
+    """
+    if all(one.has_strength or not one.drugs for one in supplies):
+        return []
+    days: dict[str, set[int]] = {"opioid": set(), "benzodiazepine": set()}
+    vague: list[Supply] = []
+    for drug_class, covered in days.items():
+        for group in _by_prescriber(one for one in supplies if one.holds(drug_class)):
+            unsure = [one for one in group if one.kind == "ndc" and not one.has_strength]
+            wait = 0
+            if unsure and len({one.product for one in group}) > 1:
+                vague += unsure
+                wait = max(one.days_supply for one in group) // WAITING_SHARE
+            for one in group:
+                first_on = max(one.received_on if wait else one.starts_on, span.first_on)
+                last = min(one.ends_on.toordinal() + wait, span.last_on.toordinal())
+                covered.update(range(first_on.toordinal(), last + 1))
+    return vague if days["opioid"] & days["benzodiazepine"] else []
+
+
+def _by_prescriber(supplies: Iterable[Supply]) -> Iterator[list[Supply]]:
+    groups: dict[str, list[Supply]] = defaultdict(list)
+    for one in supplies:
+        groups[one.prescriber].append(one)
+    return iter(groups.values())
