@@ -79,6 +79,17 @@ async def test_a_health_record_system_gets_the_history(doctor: Client, site: Sit
     asked_by = site.counted.rows("SELECT requester_id, on_behalf_of, state FROM history_requests ORDER BY no")
     assert asked_by == [("ADA", "", "complete"), ("LEE", "ADA", "complete")]
 
+    similar = json.loads(EXAMPLE.replace("Robin", "Robbin"))
+    similar["parameter"].append({"name": "list-persons", "valueBoolean": True})
+    reply = await doctor.send(ASK, json.dumps(similar).encode())
+    request_id, person, _ = reply.body["parameter"]
+    assert outcome(reply) == (200, "multiple-matches")
+    assert person["part"][1]["resource"]["name"][0]["given"] == ["ROBIN"]
+    similar["parameter"] += [request_id, {"name": "person", "valuePositiveInt": person["part"][0]["valuePositiveInt"]}]
+    assert "Oxycodone" in json.dumps((await doctor.send(ASK, json.dumps(similar).encode())).body)
+    request_id["valueString"] = "another"
+    assert outcome(await doctor.send(ASK, json.dumps(similar).encode())) == (400, "invalid")
+
     for old, new, expected in (
         ("Robin", "Robbin", (200, "multiple-matches")),
         ('Example", "given": ["Robin', 'Zweig", "given": ["Olga', (200, "informational")),

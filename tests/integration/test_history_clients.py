@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import shutil
 import sys
@@ -74,6 +75,20 @@ async def test_a_doctor_sees_the_history_on_a_terminal_and_as_a_page(site: Site,
 
     code, nobody = await run(site, *PMP, "history", "--last", "Zweig", "--first", "Olga", *ROBIN[4:])
     assert (code, "Nobody found for Olga Zweig" in nobody) == (1, True), nobody
+
+
+async def test_a_program_gets_json_for_each_outcome_and_chooses_by_flags(site):
+    async def ask(*words):
+        _, said = await run(site, *PMP, "history", "--json", "--last", "Example", "--born", "1/1/1980", *words)
+        return json.JSONDecoder().raw_decode(said, said.index("{"))[0]
+
+    listed, chosen, refused = await asyncio.gather(
+        ask("--first", "Robbin", "--as", "ADA"),
+        ask("--first", "Robbin", "--as", "ADA", "--choose", "1,2"),
+        ask("--first", "Robin", "--as", "NOBODY"),
+    )
+    assert (listed["outcome"], len(listed["persons"]), len(chosen["report"]["fills"])) == ("choose", 2, 2)
+    assert refused["status"] == "refused"
 
 
 async def test_a_doctor_lists_own_fills_and_a_patient_gets_a_copy(site: Site, tmp_path: Path) -> None:

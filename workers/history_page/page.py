@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import re
+from collections.abc import Sequence
 from functools import cache
 from typing import Final
 
@@ -11,14 +12,27 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from messages.history import Criteria
 from messages.history_report import HistoryAnswer, HistoryReport, ListedPerson
-from workers.history_page import wording
-from workers.history_page.timeline import DAY
+from workers.history_page import assessments, fills, gaps, wording
+from workers.history_page.timeline import DAY, percent
 from workers.history_page.view import view
 
-_FILTERS: Final = ("short", "inline", "brief", "long", "number", "within", "sex", "readable", "phone", "css_text")
+_FILTERS: Final = (
+    "short",
+    "inline",
+    "brief",
+    "long",
+    "number",
+    "within",
+    "sex",
+    "readable",
+    "phone",
+    "css_text",
+    "full_name",
+    "patient_name",
+)
 
 _TITLES: Final = {"choose": "Which patient is it?", "no-data": "Nobody found"}
-_LABEL = re.compile(r"""\s*<li[^>]*><b(?: class="(\w+)")?>([^<]*)</b><div>\s*(?:<p>)?""")
+_LABEL = re.compile(r"""\s*<li[^>]*><b(?: class="(\w+)")?>([^<]*)</b><div>\s*(?:<p\b[^>]*>)?""")
 _SIGNS: Final = {"act": "■ ", "look": "▲ ", "good": "● "}
 _INDENT: Final = 16
 
@@ -33,19 +47,27 @@ def _environment() -> Environment:
         lstrip_blocks=True,
     )
     environment.filters |= {name: getattr(wording, name) for name in _FILTERS}
-    environment.globals |= {"span": wording.span, "count": wording.count, "DAY": DAY, "differences": _differences}
+    environment.filters |= {"drug": fills.drug_name, "amount": fills.amount, "dose": fills.dose, "percent": percent}
+    environment.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
+    environment.globals |= {
+        "notices_of": gaps.notices_of,
+        "span": wording.span,
+        "count": wording.count,
+        "DAY": DAY,
+        "differences": _differences,
+    }
     return environment
 
 
-def report_page(report: HistoryReport) -> str:
-    """Return the report as an HTML page."""
-    return _environment().get_template("report.html").render(v=view(report), r=report)
+def report_page(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> str:
+    """Return the report as an HTML page. ``listed`` are the persons that its answer names."""
+    return _environment().get_template("report.html").render(v=view(report, listed), r=report)
 
 
 def answer_page(answer: HistoryAnswer, criteria: Criteria, account: str) -> str:
     """Return any answer as an HTML page: the report, a list of persons without drugs, or how to find the patient."""
     if answer.report is not None:
-        return report_page(answer.report)
+        return report_page(answer.report, answer.persons)
     title = _TITLES.get(answer.outcome, "There is no report")
     return _environment().get_template("search.html").render(a=answer, c=criteria, account=account, title=title)
 
@@ -53,16 +75,17 @@ def answer_page(answer: HistoryAnswer, criteria: Criteria, account: str) -> str:
 def _differences(one: ListedPerson, criteria: Criteria) -> str:
     """Say what is another one than the user asked for: first name and birth date."""
     names = {"first_name": "first name", "last_name": "last name", "date_of_birth": "birth date"}
-    return " and ".join(
+    found = [
         shown
         for name, shown in names.items()
         if str(getattr(one, name)).casefold() != str(getattr(criteria, name)).casefold()
-    )
+    ]
+    return " and ".join(found) or "middle name, sex or ZIP code"
 
 
-def report_summary(report: HistoryReport) -> str:
+def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> str:
     """Return the top of the page as text: the patient, what is active, and what to look at."""
-    page = _environment().get_template("summary.html").render(v=view(report), r=report).replace("\n", " ")
+    page = _environment().get_template("summary.html").render(v=view(report, listed), r=report).replace("\n", " ")
     person, _, notes = page.partition("<ul")
     notes = _LABEL.sub(lambda label: f"\n{_SIGNS.get(label[1], '') + label[2]:<{_INDENT}}", notes)
     person = person.replace(" <span>", ", <span>", 1)

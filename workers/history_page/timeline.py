@@ -9,6 +9,8 @@ from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
+from workers.history_page.fills import has_unknown_mme
+from workers.history_page.labels import Label, spaced
 
 DAY: Final = timedelta(days=1)
 CLASSES: Final[tuple[Class, ...]] = get_args(Class)
@@ -19,8 +21,6 @@ _DRUGS_MAX: Final = 9
 """More drugs than this share a lane for each class."""
 _ROWS_MAX: Final = 3
 """A lane with more supplies at once has thin bars without numbers."""
-_LABEL_SHARE: Final = 4.5
-"""A number needs so much of the width, in percent."""
 
 
 class Scale:
@@ -31,37 +31,45 @@ class Scale:
 
     def x(self, day: date) -> str:
         """Return where a day begins."""
-        return _percent(max(0, (day - self.first).days) / self.days * 100)
+        return percent(self.at(day))
+
+    def at(self, day: date) -> float:
+        """Return where a day begins, as a number. Days outside the chart are at its edges."""
+        return min(max(0, (day - self.first).days), self.days) / self.days * 100
 
     def width(self, first: date, last: date) -> str:
         """Return the width of these days."""
-        return _percent(self.share(first, last))
+        return percent(self.share(first, last))
 
     def share(self, first: date, last: date) -> float:
         """Return the width as a number."""
         begin, end = self._ends(first, last)
         return max(0, end - begin) / self.days * 100
 
-    def middle(self, first: date, last: date) -> str:
+    def middle(self, first: date, last: date) -> float:
         """Return the middle of these days."""
-        return _percent(sum(self._ends(first, last)) / 2 / self.days * 100)
+        return (self.at(first) + self.at(last + DAY)) / 2
 
     def months(self) -> list[date]:
-        """Return the first days of the months that have room for their names."""
+        """Return the first days of the months."""
         days = [date(year, month, 1) for year in range(self.first.year, self.last.year + 1) for month in range(1, 13)]
-        return [day for day in days if self.first <= day and (self.last - day).days * 25 > self.days]
+        return [day for day in days if self.first <= day <= self.last]
 
-    def years(self, today: date) -> list[date]:
-        """Return where to write a year, unless two years would touch each other or "today"."""
-        days = [self.first, *(date(year, 1, 1) for year in range(self.first.year + 1, today.year + 1))]
-        room = self.days // 8
-        return [day for day, after in zip(days, [*days[1:], today], strict=True) if (after - day).days > room]
+    def headings(self, today: date) -> list[Label]:
+        """Return "today", the years, and below them the months."""
+        now = [Label("today", self.at(today + DAY), "end", 13).inside()] if today <= self.last else []
+        years = [*(day for day in self.months() if day.month == 1 and day != self.first), self.first]
+        months = [Label(f"{day:%b}", self.at(day), "start", 31) for day in self.months()]
+        if self.first.day != 1:
+            months.append(Label(f"{self.first.day} {self.first:%b}", 0, "start", 31))
+        return spaced([*now, *(Label(str(day.year), self.at(day), "start", 13) for day in years)]) + spaced(months)
 
     def _ends(self, first: date, last: date) -> tuple[int, int]:
         return max(0, (first - self.first).days), min(self.days, (last - self.first).days + 1)
 
 
-def _percent(value: float) -> str:
+def percent(value: float) -> str:
+    """Write a share of the chart's width."""
     return f"{value:.2f}".rstrip("0").rstrip(".") + "%"
 
 
@@ -75,7 +83,7 @@ class Run:
 
 @dataclass(frozen=True, slots=True)
 class Step(Run):
-    """Days with the same daily amount of opioids. ``is_unknown``: one of them has an unknown strength."""
+    """Days with the same daily amount of opioids. ``is_unknown``: a drug or its dose is unknown, so it may be more."""
 
     mme: float
     is_unknown: bool
@@ -83,11 +91,11 @@ class Step(Run):
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """One fill on the timeline. ``label`` says where its number stands: ``in`` the bar, ``beside`` it, or nowhere."""
+    """One fill on the timeline. Its number stands in the bar, beside it, or nowhere."""
 
     fill: Fill
     row: int
-    label: str
+    label: Label | None
 
 
 @dataclass(slots=True)
@@ -105,6 +113,14 @@ class Lane:
         row = next((place for place, until in enumerate(self.rows) if until < fill.starts_on), len(self.rows))
         self.rows[row : row + 1] = [fill.ends_on]
         self.fills.append((fill, row))
+
+    @property
+    def kind(self) -> str:
+        """Return what the names of the drugs do not tell."""
+        fills = [fill for fill, _ in self.fills]
+        if all(fill.is_unknown for fill in fills):
+            return "not assessed"
+        return "sedative" if self.drug_class == "other" and all(fill.is_sedative for fill in fills) else ""
 
     @property
     def step(self) -> int:
@@ -133,10 +149,10 @@ def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
     """Return the daily amount of opioids as stretches of equal height."""
     levels = dict.fromkeys(_days(scale.first, scale.last), (0.0, False))
     for fill in fills:
-        if fill.drug_class == "opioid":
+        if fill.drug_class == "opioid" or fill.is_unknown:
             for day in _days(max(fill.starts_on, scale.first), min(fill.ends_on, scale.last)):
                 mme, is_unknown = levels[day]
-                levels[day] = round(mme + (fill.mme_per_day or 0), 1), is_unknown or fill.mme_per_day is None
+                levels[day] = round(mme + (fill.mme_per_day or 0), 1), is_unknown or has_unknown_mme(fill)
     steps = []
     for (mme, is_unknown), stretch in groupby(levels, levels.__getitem__):
         days = list(stretch)
@@ -149,21 +165,38 @@ def lanes_of(fills: Sequence[Fill], scale: Scale) -> list[Lane]:
     by_class = len({fill.drug for fill in fills}) > _DRUGS_MAX
     lanes: dict[str, Lane] = {}
     for fill in sorted(fills, key=lambda fill: fill.starts_on):
-        name = _CLASS_NAMES[fill.drug_class] if by_class else fill.drug
+        name = _class_name(fill) if by_class else fill.drug
         lanes.setdefault(name, Lane(name, fill.drug_class)).add(fill)
     for lane in lanes.values():
         lane.bars = tuple(_bars(lane, scale))
     return sorted(lanes.values(), key=lambda lane: (CLASSES.index(lane.drug_class), -lane.until.toordinal()))
 
 
+def _class_name(fill: Fill) -> str:
+    if fill.drug_class == "other" and (fill.is_unknown or fill.is_sedative):
+        return "Unknown drugs" if fill.is_unknown else "Sedatives"
+    return _CLASS_NAMES[fill.drug_class]
+
+
 def _bars(lane: Lane, scale: Scale) -> Iterator[Bar]:
-    following: dict[int, date] = {}
-    for fill, row in reversed(lane.fills):
-        after = following.get(row, date.max)
-        has_room = after == date.max or scale.share(fill.ends_on + DAY, after - DAY) > _LABEL_SHARE
-        is_wide = scale.share(fill.starts_on, fill.ends_on) > _LABEL_SHARE
-        yield Bar(fill, row, "in" if is_wide else "beside" if has_room else "")
-        following[row] = fill.starts_on
+    """Yield the bars within the chart. A number takes the place in which the most screens can show it."""
+    for row in range(len(lane.rows)):
+        fills = [fill for fill, at in lane.fills if at == row and scale.share(fill.starts_on, fill.ends_on)]
+        for place, fill in enumerate(fills):
+            left, right = scale.at(fill.starts_on), scale.at(fill.ends_on + DAY)
+            after = scale.at(fills[place + 1].starts_on) if place + 1 < len(fills) else 100
+            text, y = str(fill.no), row * lane.step + 17
+            # Only the last number may stand before its bar, and it leaves half of the gap to the number before.
+            before = (scale.at(fills[place - 1].ends_on + DAY) + left) / 2 if place else 0
+            places = (
+                Label(text, (left + right) / 2, "middle", y).between(left, right),
+                Label(text, right, "start", y).between(
+                    right, (right + after) / 2 if place + 2 == len(fills) else after
+                ),
+                Label(text, left, "end", y).between(before, left) if place + 1 == len(fills) else None,
+            )
+            best = min(filter(None, places), key=lambda one: one.needs, default=None)
+            yield Bar(fill, row, best if len(lane.rows) <= _ROWS_MAX else None)
 
 
 def _days(first: date, last: date) -> list[date]:

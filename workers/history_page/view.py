@@ -1,4 +1,4 @@
-"""Turn a report into what its page shows. Nothing here judges the patient."""
+"""Turn a report into what its page shows. Nothing here judges the patient: the report has its own assessments."""
 
 from __future__ import annotations
 
@@ -6,7 +6,21 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from messages.history_report import Fill, HistoryReport, Identity, Indicator, Pharmacy, Prescriber, Thresholds
+from messages.history_report import (
+    Assessment,
+    Caution,
+    Fill,
+    HistoryReport,
+    Identity,
+    Indicator,
+    ListedPerson,
+    Pharmacy,
+    Prescriber,
+    Similar,
+)
+from workers.history_page.fills import has_unknown_mme, remarks
+from workers.history_page.gaps import LatePharmacy, cautions_of, has_mme, late_pharmacies, similar_to
+from workers.history_page.labels import Label, spaced
 from workers.history_page.timeline import (
     CLASSES,
     DAY,
@@ -18,11 +32,7 @@ from workers.history_page.timeline import (
     daily_steps,
     lanes_of,
 )
-from workers.history_page.wording import long, number
-
-_LATE_DAYS: int = 3
-"""A pharmacy that has not reported for so many days is named. A closed weekend is two."""
-_MARKS: Mapping[str, str] = {"late": "reported late", "not_reportable": "need not be reported"}
+from workers.history_page.wording import number
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,22 +71,49 @@ class Finding:
 
 
 @dataclass(frozen=True, slots=True)
-class LatePharmacy:
-    """A pharmacy of this patient whose newest fills may be missing."""
+class Active:
+    """One drug that the patient has today: each of its fills, with the day on which it and its refills end."""
 
-    pharmacy: Pharmacy
-    days: int
+    rows: Sequence[tuple[Row, date]]
+
+    @property
+    def fill(self) -> Fill:
+        """Return a fill that stands for all."""
+        return self.rows[0][0].fill
+
+    @property
+    def until(self) -> date:
+        """Return the last day of all."""
+        return max(until for _, until in self.rows)
+
+    @property
+    def mme(self) -> float:
+        """Return the known MME of a day."""
+        return sum(row.fill.mme_per_day or 0 for row, _ in self.rows)
+
+    @property
+    def mg(self) -> float:
+        """Return the known milligrams of buprenorphine of a day."""
+        return sum(row.fill.mg_per_day or 0 for row, _ in self.rows)
+
+    @property
+    def is_partly_known(self) -> bool:
+        """Return whether the dose may be higher."""
+        fills = [row.fill for row, _ in self.rows]
+        return any(has_unknown_mme(fill) or (self.mg > 0 and fill.mg_per_day is None) for fill in fills)
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """All that the template places. ``is_clinical`` is false for readers who get no indicators (rule 98)."""
+    """All that the template places. ``is_clinical`` is false if the report has no daily amounts."""
 
     report: HistoryReport
     today: date
     rows: Sequence[Row]
     is_clinical: bool
     findings: Sequence[Finding]
+    cautions: Sequence[Caution]
+    similar: Sequence[Similar | ListedPerson]
     late: Sequence[LatePharmacy]
     scale: Scale
     steps: Sequence[Step]
@@ -84,15 +121,37 @@ class View:
     lanes: Sequence[Lane]
 
     @property
-    def active(self) -> list[tuple[Row, date]]:
-        """Return what the patient takes today and until when, opioids first. An early refill makes it longer."""
-        ends: dict[tuple[str, str, int], date] = {}
-        for fill in (row.fill for row in self.rows):
-            same = fill.drug, fill.strength, fill.prescriber
-            ends[same] = max(ends.get(same, fill.ends_on), fill.ends_on)
-        now = [row for row in self.rows if row.fill.starts_on <= self.today <= row.fill.ends_on]
-        now.sort(key=lambda row: CLASSES.index(row.fill.drug_class))
-        return [(row, ends[row.fill.drug, row.fill.strength, row.fill.prescriber]) for row in now]
+    def is_current(self) -> bool:
+        """Return whether the period reaches today. If not, the report cannot say what the patient has now."""
+        return self.report.period.to_on >= self.today
+
+    @property
+    def lacks_fills(self) -> bool:
+        """Return whether there may be fills that the report does not show."""
+        is_missing = any(not one.fills and one.code != "animal" for one in self.cautions)
+        return is_missing or bool(self.late) or self.report.assessments is None
+
+    @property
+    def knows_today(self) -> bool:
+        """Return whether today's MME is more than a lower bound."""
+        return bool(self.report.summary.mme_is_complete) and self.is_current and self.report.assessments is not None
+
+    @property
+    def active(self) -> list[Active]:
+        """Return what the patient has today, opioids first. A refill that waits makes a supply longer."""
+        waiting = sorted(
+            (row.fill for row in self.rows if row.fill.starts_on > self.today), key=lambda one: one.starts_on
+        )
+        drugs: dict[tuple[str, ...], list[tuple[Row, date]]] = {}
+        for row in sorted(self.rows, key=lambda row: CLASSES.index(row.fill.drug_class)):
+            if row.fill.starts_on <= self.today <= row.fill.ends_on:
+                until = row.fill.ends_on
+                for refill in [*waiting]:
+                    if (_product(refill), refill.starts_on) == (_product(row.fill), until + DAY):
+                        until = refill.ends_on
+                        waiting.remove(refill)
+                drugs.setdefault(_product(row.fill), []).append((row, until))
+        return [Active(rows) for rows in drugs.values()]
 
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:
@@ -104,22 +163,41 @@ class View:
     @property
     def last_supply_on(self) -> date | None:
         """Return when the last supply ended."""
-        return max((row.fill.ends_on for row in self.rows), default=None)
+        return max((row.fill.ends_on for row in self.rows if not self.is_active(row.fill)), default=None)
 
     @property
-    def peak(self) -> Step:
-        """Return the highest daily amount."""
-        return max(self.steps, key=lambda step: step.mme)
+    def mme_top(self) -> float:
+        """Return the MME at the upper edge of its lane. Zero: there is nothing to draw."""
+        if not (self.is_clinical and self.report.thresholds) or not any(
+            step.mme or step.is_unknown for step in self.steps
+        ):
+            return 0
+        return max(self.report.thresholds.daily_mme, *(step.mme for step in self.steps))
+
+    def mme_y(self, mme: float) -> float:
+        """Return the place of an amount in its lane. Above the highest there is room for a label."""
+        return round(89 - mme / self.mme_top * 66, 1)
 
     @property
-    def has_opioid(self) -> bool:
-        """Return whether there is a daily amount to draw."""
-        return any(step.mme or step.is_unknown for step in self.steps)
+    def mme_labels(self) -> list[Label]:
+        """Return the assessed peak, and a question mark for each time with an unknown amount."""
 
-    @property
-    def crossed(self) -> set[str]:
-        """Return the rules whose thresholds were reached."""
-        return {finding.indicator.rule for finding in self.findings}
+        def label(step: Step, text: str) -> Label:
+            return Label(text, self.scale.middle(step.first, step.last), y=self.mme_y(step.mme) - 6).inside()
+
+        peak = self.assessment("daily_mme")
+        tops = [step for step in self.steps if peak and step.mme and abs(step.mme - peak.highest) < 0.5]
+        highest = [label(tops[0], self.at_least("daily_mme") + number(peak.highest))] if peak and tops else []
+        return spaced([*highest, *(label(step, "?") for step in self.steps if step.is_unknown)])
+
+    def assessment(self, rule: str) -> Assessment | None:
+        """Return what is known about an indicator."""
+        return next((one for one in self.report.assessments or () if one.rule == rule), None)
+
+    def at_least(self, rule: str) -> str:
+        """Return the words before a number of this indicator, if it is a lower bound."""
+        found = self.assessment(rule)
+        return "" if found and found.is_complete else "at least "
 
     @property
     def other_identities(self) -> list[tuple[Identity, list[int]]]:
@@ -131,21 +209,12 @@ class View:
         """Return whether the patient still has some of this supply."""
         return fill.ends_on >= self.today
 
-    def most(self, thresholds: Thresholds) -> tuple[int, int]:
-        """Return the most prescribers and the most pharmacies within the days of the threshold."""
-        window, most = thresholds.window_days * DAY, (0, 0)
-        fills = [row.fill for row in self.rows]
-        for last in {fill.filled_on for fill in fills}:
-            among = [fill for fill in fills if last - window < fill.filled_on <= last]
-            counts = len({fill.prescriber for fill in among}), len({fill.pharmacy for fill in among})
-            most = max(most[0], counts[0]), max(most[1], counts[1])
-        return most
 
-
-def view(report: HistoryReport) -> View:
-    """Return what the page shows."""
+def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
+    """Return what the page shows. ``listed`` are the persons that the answer names beside the report."""
     today, period = report.made_on, report.period
-    both = both_at_once(report.fills, today) if report.indicators is not None else []
+    has_both = any(one.rule == "opioid_with_benzodiazepine" for one in report.indicators or ())
+    both = both_at_once(report.fills, today) if has_both else []
     prescribers = {one.no: one for one in report.prescribers}
     pharmacies = {one.no: one for one in report.pharmacies}
     rows = [
@@ -153,19 +222,21 @@ def view(report: HistoryReport) -> View:
             fill,
             prescribers[fill.prescriber],
             pharmacies[fill.pharmacy],
-            _note(fill, report.indicators or (), both, today),
+            _note(fill, report, both),
         )
         for fill in report.fills
     ]
-    active_until = [fill.ends_on for fill in report.fills if fill.ends_on >= today]
+    active_until = [fill.ends_on for fill in report.fills if fill.ends_on >= today and period.to_on >= today]
     scale = Scale(period.from_on, min(max([period.to_on, *active_until]), period.to_on + 31 * DAY))
     return View(
         report=report,
         today=today,
         rows=rows,
-        is_clinical=report.indicators is not None,
+        is_clinical=has_mme(report),
         findings=_findings(report, rows),
-        late=list(_late(report)),
+        cautions=cautions_of(report, listed),
+        similar=similar_to(report, listed),
+        late=list(late_pharmacies(report)),
         scale=scale,
         steps=daily_steps(report.fills, scale),
         both=both,
@@ -173,16 +244,20 @@ def view(report: HistoryReport) -> View:
     )
 
 
-def _note(fill: Fill, indicators: Sequence[Indicator], both: Sequence[Run], today: date) -> str:
-    high = [one for one in indicators if one.rule == "daily_mme" and fill.no in one.fills]
-    notes = [f"from {long(fill.starts_on, today)}"] if fill.starts_on > today else []
-    notes += [f"{number(one.value)} MME a day" for one in high]
+def _product(fill: Fill) -> tuple[str, ...]:
+    """Return what two fills of one drug share. Of unknown drugs and compounds only the number tells."""
+    return fill.drug, fill.strength, fill.form, fill.route, fill.ndc if fill.is_unknown or fill.is_compound else ""
+
+
+def _note(fill: Fill, report: HistoryReport, both: Sequence[Run]) -> str:
+    high = [one.value for one in report.indicators or () if one.rule == "daily_mme" and fill.no in one.fills]
+    notes = [*remarks(fill, report)]
+    if high and max(high) != fill.mme_per_day:
+        notes.append(f"part of {number(max(high))} MME a day")
     if fill.drug_class in ("opioid", "benzodiazepine") and any(
         fill.starts_on <= run.last and run.first <= fill.ends_on for run in both
     ):
         notes.append("overlap")
-    notes += [_MARKS.get(mark, mark) for mark in fill.marks]
-    notes += ["partial fill"] if fill.partial_fill else []
     notes += ["private pay"] if fill.payment == "Private pay" else []
     text = ", ".join(dict.fromkeys(notes))
     return text[:1].upper() + text[1:]
@@ -206,11 +281,3 @@ def _one_of_each(rows: Sequence[Row]) -> list[Row]:
         seen.append(row.fill.drug)
         turns[row.fill.no] = seen.count(row.fill.drug)
     return sorted(rows, key=lambda row: (turns[row.fill.no], CLASSES.index(row.fill.drug_class)))
-
-
-def _late(report: HistoryReport) -> Iterator[LatePharmacy]:
-    for one in report.pharmacies:
-        if one.reported_to is not None:
-            days = (report.made_on - one.reported_to).days - 1
-            if days >= _LATE_DAYS:
-                yield LatePharmacy(one, days)

@@ -8,6 +8,10 @@ from typing import Final
 
 from markupsafe import Markup
 
+from messages.history_report import Identity, ListedPerson, ReportedPatient, Similar
+
+Named = Identity | ListedPerson | ReportedPatient | Similar
+
 _MONTHS: Final = tuple("January February March April May June July August September October November December".split())
 _SEXES: Final = {"F": "female", "M": "male", "N": "nonbinary", "X": "sex not specified"}
 _STATE = re.compile(r"\b[A-Z]{2}(?= [0-9]{5})|\b(?:[BCDFGHJKLMNPQRSTVWXZ]{3,}|NE|NW|SE|SW|PO|DEA|NPI|II|III|IV)\b")
@@ -46,9 +50,9 @@ def count(number: int, one: str, many: str = "") -> str:
     return f"{number:,}\u00a0{one if number == 1 else many or one + 's'}"
 
 
-def number(value: float | None) -> str:
+def number(value: float | None, *, digits: int = 1) -> str:
     """Write 45, or 22.5."""
-    return "" if value is None else f"{value:,.1f}".removesuffix(".0")
+    return "" if value is None else f"{value:,.{digits}f}".rstrip("0").removesuffix(".")
 
 
 def within(name: str) -> str:
@@ -69,6 +73,18 @@ def readable(text: str) -> str:
     written = re.sub(r"[^\W\d_]+", lambda word: kept.get(word.start(), word[0].capitalize()), text)
     written = re.sub(r"\bMc([a-z])", lambda found: f"Mc{found[1].upper()}", written)
     return re.sub(r"['’]S\b", "'s", written)
+
+
+def full_name(one: Named) -> str:
+    """Write Maria Ann Sample."""
+    return " ".join(readable(name) for name in (one.first_name, one.middle_name, one.last_name) if name)
+
+
+def patient_name(one: Named) -> str:
+    """Write Maria Ann Sample, or Rex, an animal of Toni Cedar."""
+    if one.animal_name is None:
+        return full_name(one)
+    return f"{readable(one.animal_name) + ', an' if one.animal_name else 'An'} animal of {full_name(one)}"
 
 
 def phone(text: str) -> str:

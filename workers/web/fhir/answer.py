@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
@@ -11,13 +12,28 @@ from uuid import NAMESPACE_URL, uuid5
 from pydantic import JsonValue
 
 from handlers.history.report import PAYMENTS
-from messages.history_report import Fill, HistoryAnswer, HistoryReport, Identity, Indicator, Pharmacy, Prescriber
-from workers.web.fhir.question import DEA, NPI
+from messages.history_report import (
+    Fill,
+    HistoryAnswer,
+    HistoryReport,
+    Identity,
+    Indicator,
+    ListedPerson,
+    Pharmacy,
+    Prescriber,
+    Similar,
+)
+from workers.history_page.assessments import cannot_tell, not_reached
+from workers.history_page.fills import drug_name, has_unknown_mme, remarks
+from workers.history_page.gaps import cautions_of, has_mme, late_pharmacies, notices_of, similar_to
+from workers.history_page.wording import count, number
+from workers.web.fhir.question import ANIMAL, DEA, NPI
 
 Json = dict[str, JsonValue]
 
 _EXTENSION: Final = "http://hl7.org/fhir/us/pdmp/StructureDefinition/pdmp-"
 _CODES: Final = "http://terminology.hl7.org/CodeSystem/PMIX"
+_ABSENT: Final = "http://hl7.org/fhir/StructureDefinition/data-absent-reason"
 _ISSUES: Final = {
     "complete": ("information", "informational", "complete"),
     "choose": ("warning", "multiple-matches", "deferred"),
@@ -25,6 +41,8 @@ _ISSUES: Final = {
     "disallowed": ("error", "forbidden", "disallowed"),
     "deferred": ("information", "informational", "deferred"),
     "error": ("error", "exception", "error"),
+    "remark": ("information", "informational", ""),
+    "incomplete": ("warning", "incomplete", "error"),
     "timeout": ("error", "timeout", "error"),
 }
 """For each outcome the severity, the type of the issue, and the status that other programmes use (PMIX)."""
@@ -33,6 +51,7 @@ _ALERTS: Final = {
     "opioid_with_benzodiazepine": ("04", "Opioid and benzodiazepine at the same time"),
     "daily_mme": ("05", "Morphine equivalents a day"),
 }
+_NDC_DIGITS: Final = 11
 _GENDERS: Final = {"F": "female", "M": "male", "U": "unknown"}
 _PAYMENT_CODES: Final = {text: code for code, text in PAYMENTS.items()}
 
@@ -40,9 +59,8 @@ _PAYMENT_CODES: Final = {text: code for code, text in PAYMENTS.items()}
 def issue(outcome: str, text: str) -> Json:
     """Return one issue of an OperationOutcome."""
     severity, code, status = _ISSUES[outcome]
-    return _of(
-        severity=severity, code=code, details={"coding": [_coding(f"{_CODES}StatusCode", status)]}, diagnostics=text
-    )
+    details: Json = {"coding": [_coding(f"{_CODES}StatusCode", status)]} if status else {}
+    return _of(severity=severity, code=code, details=details, diagnostics=_plain(text))
 
 
 def outcome_only(outcome: str, text: str) -> Json:
@@ -50,23 +68,50 @@ def outcome_only(outcome: str, text: str) -> Json:
     return {"resourceType": "Parameters", "parameter": [_outcome([issue(outcome, text)])]}
 
 
-def as_parameters(answer: HistoryAnswer, source: str) -> Json:
-    """Return the answer to a question. ``source`` is the address of this server."""
+def as_parameters(answer: HistoryAnswer, source: str, *, lists_persons: bool = False) -> Json:
+    """Return the answer to a question. ``source`` is the address of this server.
+
+    ``lists_persons`` adds possible and similar persons in parameters that the guide does not have.
+    """
     report = answer.report
-    if answer.outcome == "choose":
-        # A list is no answer to the question, and drugs of several persons must not be shown (rule 83).
-        return outcome_only(
-            "choose",
-            f"It is not certain which patient is meant (possible: {len(answer.persons)}). Check the name, send gender and ZIP "
-            "code, or ask in the portal.",
-        )
-    if report is None:
-        return outcome_only(answer.outcome, answer.text or "There is no history.")
-    issues = [issue("complete", text) for text in _notices(report)]
+    parameters = [_without_history(answer)] if report is None else _with_history(report, answer.persons, source)
+    if lists_persons and (persons := answer.persons if report is None else similar_to(report, answer.persons)):
+        parameters = [{"name": "request-id", "valueString": answer.request_id}, *map(_listed, persons), *parameters]
+    return {"resourceType": "Parameters", "parameter": [*parameters]}
+
+
+def _without_history(answer: HistoryAnswer) -> Json:
+    """Say why there is none. Drugs of several persons must not be shown (rule 83)."""
+    if answer.outcome != "choose":
+        return _outcome([issue(answer.outcome, answer.text or "There is no history.")])
+    exact = [one for one in answer.persons if one.is_exact]
+    facts = {
+        "animal_name": "the animal's name",
+        "middle_name": "the middle name",
+        "gender": "gender",
+        "town": "the ZIP code",
+    }
+    apart = [name for field, name in facts.items() if len({getattr(one, field) for one in exact}) > 1]
+    advice = f"They differ, so send {' and '.join(apart)}." if apart else "They have the same name and birth date."
+    if not exact:
+        advice = "None fits exactly. Check name and birth date, and leave out a ZIP code that may be new."
+    text = f"It is not certain which patient is meant (possible: {len(answer.persons)}). {advice}"
+    return _outcome([issue("choose", f"{text} The user can choose in the portal, or here with list-persons.")])
+
+
+def _with_history(report: HistoryReport, listed: Sequence[ListedPerson], source: str) -> list[Json]:
+    """Return data and outcome. Beside a warning, no issue has the status "complete" or "no-data"."""
     period = report.period
+    warnings = [issue("incomplete", text) for text in _warnings(report, listed)]
+    late = [
+        issue("incomplete", f"{one.pharmacy.name} has not yet reported its fills after {one.pharmacy.reported_to}.")
+        for one in late_pharmacies(report)
+    ]
+    status = "remark" if warnings or late else "complete"
+    told = [issue(status, text) for text in (*_findings(report), *notices_of(report))]
     if not report.fills:
-        nothing = issue("no-data", f"This patient has no fills from {period.from_on} to {period.to_on}.")
-        return {"resourceType": "Parameters", "parameter": [_outcome([nothing, *issues])]}
+        nothing = f"No fills from {period.from_on} to {period.to_on} were found."
+        return [_outcome([*warnings, issue("remark" if warnings else "no-data", nothing), *told])]
     data: Json = {
         "extension": [
             {"url": f"{_EXTENSION}activity-period-extension", "valuePeriod": _period(period.from_on, period.to_on)}
@@ -74,20 +119,50 @@ def as_parameters(answer: HistoryAnswer, source: str) -> Json:
         "name": "pdmp-history-data",
         "resource": _History(report, source).bundle(),
     }
-    return {"resourceType": "Parameters", "parameter": [data, _outcome(issues)]}
+    return [data, _outcome(warnings + told + late)]
 
 
 def _outcome(issues: list[Json]) -> Json:
     return {"name": "outcome", "resource": {"resourceType": "OperationOutcome", "issue": [*issues]}}
 
 
-def _notices(report: HistoryReport) -> list[str]:
-    notices = [*report.notices]
-    if report.complete_to < report.made_at:
-        notices.append(f"Records that arrived after {report.complete_to:%Y-%m-%d %H:%M %Z} may be missing.")
-    if report.patient and report.patient.similar:
-        notices.append(f"{len(report.patient.similar)} similar persons also have fills. The portal names them.")
-    return notices
+def _warnings(report: HistoryReport, listed: Sequence[ListedPerson]) -> Iterator[str]:
+    fills = {one.no: f"{drug_name(one)} (MedicationDispense-{one.no})" for one in report.fills}
+    for caution in cautions_of(report, listed):
+        named = ", ".join(fills[no] for no in caution.fills)
+        yield f"{caution.text} Not assessed: {named}." if named else caution.text
+    if open_questions := cannot_tell(report):
+        yield f"Cannot tell: {' '.join(open_questions)}"
+
+
+def _findings(report: HistoryReport) -> Iterator[str]:
+    if report.fills and (mme := report.summary.active_mme):
+        yield f"Active today: {'' if report.summary.mme_is_complete else 'at least '}{number(mme)} MME a day."
+    if report.fills and (sentences := not_reached(report)):
+        yield f"Not reached in these fills: {' '.join(sentences)}"
+
+
+def _listed(one: ListedPerson | Similar) -> Json:
+    patient = _of(resourceType="Patient", **_person(one, one.gender), address=[{"city": one.town}] if one.town else [])
+    return {
+        "name": "person",
+        "part": [{"name": "no", "valuePositiveInt": one.no}, {"name": "patient", "resource": patient}],
+    }
+
+
+def _person(one: Identity | ListedPerson | Similar, gender: str) -> Json:
+    """Return the elements that describe a patient. Sex and birth date in an animal's record may be those of its owner."""
+    name = _of(family=one.last_name, given=[part for part in (one.first_name, one.middle_name) if part])
+    if one.animal_name is None:
+        return {"name": [name], "gender": _GENDERS.get(gender, "other"), "birthDate": str(one.date_of_birth)}
+    species: Json = {"coding": [_coding(f"{_CODES}SpeciesTypeCode", "02", "Veterinary Patient")]}
+    return {
+        "extension": [{"url": ANIMAL, "extension": [{"url": "species", "valueCodeableConcept": species}]}],
+        "name": [{"family": one.last_name, "given": [one.animal_name or "Unnamed animal"]}],
+        "gender": "unknown",
+        "_birthDate": {"extension": [{"url": _ABSENT, "valueCode": "unknown"}]},
+        "contact": [{"relationship": [{"text": "owner"}], "name": name}],
+    }
 
 
 @dataclass(frozen=True)
@@ -128,14 +203,12 @@ class _History:
         newest = self.report.patient
         assert newest is not None, "the identity is one of this patient"
         address = _of(postalCode=one.zip)
-        if one.zip == newest.zip:
+        if one.zip == newest.zip[:5]:
             address |= _of(line=[newest.street] if newest.street else [], city=newest.town, state=newest.state)
         return self._entry(
             "Patient", one.no,
             identifier=[{"system": self.source, "value": f"{self.report.report_id}-{one.no}"}],
-            name=[_of(family=one.last_name, given=[one.first_name])],
-            gender=_GENDERS.get(newest.gender, "other"),
-            birthDate=str(one.date_of_birth),
+            **_person(one, newest.gender),
             address=[address] if address else [],
         )  # fmt: skip
 
@@ -161,13 +234,18 @@ class _History:
             actor["identifier"] = numbers[0]
         prescription = self._prescriptions[one.pharmacy, one.prescription_number]
         number: Json = {"value": one.prescription_number}
+        part = _coding("http://terminology.hl7.org/CodeSystem/v3-ActCode", "RFP" if one.fill_number else "FFP")
+        notes = [
+            *remarks(one, self.report),
+            *(["MME unknown"] if has_mme(self.report) and has_unknown_mme(one) else []),
+        ]
         payment = _coding(f"{_CODES}MethodofPayment", _PAYMENT_CODES.get(one.payment, "99"), one.payment)
         return self._entry(
             "MedicationDispense", one.no,
             extension=[
                 # The first fill has the number 0, but the type of this extension begins with 1.
                 *_extension("rx-fill-number", valuePositiveInt=one.fill_number or None),
-                *_extension("mme", valueDecimal=one.mme_per_day),
+                *_extension("mme", valueDecimal=one.mme_per_day or None),
                 *_extension("method-of-payment", valueCoding=payment if one.payment else None),
             ],
             identifier=[number], status="completed", medicationCodeableConcept=_drug(one),
@@ -176,6 +254,8 @@ class _History:
             quantity={"value": float(one.quantity), "unit": one.unit or "units"},
             daysSupply={"value": one.days_supply, "unit": "days"},
             whenPrepared=str(one.filled_on), whenHandedOver=_day(one.sold_on),
+            type={"coding": [part], "text": f"Partial fill {one.partial_fill}"} if one.partial_fill else None,
+            note=[{"text": _plain(text[0].upper() + text[1:])} for text in notes],
         )  # fmt: skip
 
     def _indicator(self, no: int, one: Indicator) -> Json:
@@ -185,13 +265,32 @@ class _History:
             code={"coding": [_coding(f"{_CODES}PatientAlertCatCode", code)], "text": text},
             patient=self._link("Patient", 1), identifiedPeriod=_period(one.day, one.last_day),
             implicated=[self._link("MedicationDispense", fill) for fill in one.fills],
-            detail=f"Highest value {one.value:g}. The threshold is {one.threshold:g}.",
+            detail=_plain(self._detail(one)),
         )  # fmt: skip
+
+    def _detail(self, one: Indicator) -> str:
+        is_exact = any(known.rule == one.rule and known.is_complete for known in self.report.assessments or ())
+        text = f"{count(int(one.value), 'day')} with an opioid and a benzodiazepine."
+        if one.rule == "daily_mme":
+            text = f"{number(one.value)} MME a day. The threshold is {number(one.threshold)} MME a day."
+        elif one.rule == "prescribers_and_dispensers":
+            pharmacies = len({fill.pharmacy for fill in self.report.fills if fill.no in one.fills})
+            text = f"{count(int(one.value), 'prescriber')} and {count(pharmacies, 'pharmacy', 'pharmacies')}"
+            if limits := self.report.thresholds:
+                text += (
+                    f" within {limits.window_days} days. The threshold is {limits.prescribers} and {limits.pharmacies}."
+                )
+        return text if is_exact else f"At least {text}"
 
 
 def _drug(one: Fill) -> Json:
-    text = " ".join(filter(None, (one.drug, one.strength, one.form)))
-    return {"coding": [_coding("http://hl7.org/fhir/sid/ndc", one.ndc)], "text": text}
+    """Name a drug. A compound has no NDC, and that of an ingredient would name another product."""
+    is_ndc = not one.is_compound and len(one.ndc) == _NDC_DIGITS and one.ndc.isdecimal()
+    return _of(coding=[_coding("http://hl7.org/fhir/sid/ndc", one.ndc)] if is_ndc else [], text=_plain(drug_name(one)))
+
+
+def _plain(text: str) -> str:
+    return text.replace("\u00a0", " ")
 
 
 def _contact(one: Pharmacy | Prescriber) -> Json:

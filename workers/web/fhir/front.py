@@ -1,6 +1,6 @@
 """Answer health record systems: the operation ``$pdmp-history`` and the description of this server.
 
-The front has no rules and stores nothing. Each request becomes one ``history.requested`` with the client's own broker user.
+The front has no rules and stores nothing. Each request becomes one message with the client's own broker user.
 """
 
 from __future__ import annotations
@@ -56,12 +56,16 @@ async def _history(entrance: Entrance, store: Store, request: Request) -> Respon
     requester, on_behalf_of = await store.read(find)
     try:
         async with asyncio.timeout(_WAIT_SECONDS):
-            answer = await HistoryClient(publisher, requester).request(question.patient, on_behalf_of=on_behalf_of)
+            if choice := question.choice:
+                answer = await HistoryClient(publisher, requester, choice.request_id).choose(choice.persons)
+            else:
+                client = HistoryClient(publisher, requester)
+                answer = await client.request(question.patient, on_behalf_of=on_behalf_of, animal=question.animal)
     except TimeoutError:
         return _response(outcome_only("timeout", "The answer did not come in time. Ask again."))
     except NotAnswered as refused:
         return _response(refusal(refused))
-    return _response(as_parameters(answer, _address(request)))
+    return _response(as_parameters(answer, _address(request), lists_persons=question.lists_persons))
 
 
 async def _account(tx: Transaction, person: Identifier) -> str:

@@ -9,13 +9,17 @@ import pytest
 
 from messages.history import Criteria, Period
 from messages.history_report import (
+    Assessment,
+    Caution,
     Fill,
     HistoryReport,
     Identity,
     Indicator,
+    ListedPerson,
     Pharmacy,
     Prescriber,
     ReportedPatient,
+    Similar,
     Summary,
     Thresholds,
 )
@@ -25,6 +29,24 @@ from workers.history_page.wording import phone, readable, span
 TODAY = date(2026, 12, 7)
 OXYCODONE = {"drug": "Oxycodone", "strength": "10 mg", "drug_class": "opioid", "mme_per_day": 45}
 ALPRAZOLAM = {"drug": "Alprazolam", "strength": "0.5 mg", "drug_class": "benzodiazepine", "prescriber": 2}
+UNKNOWN = {"drug": "Drug 99912345678", "is_unknown": True}
+UNKNOWN_DRUG = Caution(code="unknown_drug", text="One drug is not known.", fills=(1,))
+BILL = {"no": 1, "first_name": "BILL", "last_name": "EXAMPLE", "date_of_birth": date(1980, 1, 31), "town": "AVON"}
+ALL_CLEAR = ("●", "No opioid", "No day", "At most", "Nothing.")
+
+
+def assessed(mme=45, result="not_reached"):
+    """Return assessments with this result for the MME and the overlap."""
+    known = {"result": result, "is_complete": result != "cannot_tell"}
+    return (
+        Assessment(rule="prescribers_and_dispensers", result="not_reached", highest=2, pharmacies=1, is_complete=True),
+        Assessment(rule="daily_mme", highest=mme, **known),
+        Assessment(rule="opioid_with_benzodiazepine", highest=0, **known),
+    )
+
+
+def changed(part, **fields):
+    return part.model_copy(update=fields)
 
 
 def fill(no: int, days_ago: int, **fields: Any) -> Fill:
@@ -59,6 +81,7 @@ def report(*fills: Fill, last_name: str = "EXAMPLE", **fields: Any) -> HistoryRe
             mme_is_complete=True, overlap_days=6,
         ),
         "thresholds": Thresholds(daily_mme=90, prescribers=5, pharmacies=5, window_days=90), "indicators": (),
+        "assessments": assessed(),
         "prescribers": (
             Prescriber(no=1, name="ADA SAMPLE"), Prescriber(no=2, name="BEN REED", phone="8605550107"),
         ),
@@ -103,10 +126,93 @@ def test_rule_93_an_unknown_strength_is_named() -> None:
     assert "<b>incomplete</b>" in report_page(one)
 
 
+def test_rule_93_what_was_not_assessed_comes_first_and_nothing_is_ruled_out():
+    made = report(
+        fill(1, 5, **UNKNOWN), fill(2, 5, **OXYCODONE), cautions=(UNKNOWN_DRUG,), indicators=None,
+        assessments=assessed(result="cannot_tell"), summary=changed(report().summary, mme_is_complete=False),
+    )  # fmt: skip
+    assert report_summary(made).splitlines()[3:] == [
+        "▲ Not assessed  One drug is not known.",
+        "                Drug 99912345678 (fill 1)",
+        "Active today    Oxycodone 10 mg, 45 MME a day, until 31 December",
+        "                Drug 99912345678, not assessed, until 31 December",
+        "                Together at least 45 MME a day",
+        "▲ Cannot tell   At least 45 MME a day on the highest day (threshold 90). "
+        "An opioid with a benzodiazepine cannot be ruled out.",
+        "Not reached     At most 2 prescribers and 1 pharmacy within 90 days (threshold 5 and 5).",
+    ]
+    assert 'class="good"' not in report_page(made)
+
+
+def test_a_known_history_without_opioids_gets_the_all_clear():
+    shown = report_summary(report(fill(1, 60, **ALPRAZOLAM), assessments=assessed(0)))
+    assert [words for words in ALL_CLEAR if words not in shown] == []
+
+
+def test_a_report_of_the_first_release_gives_no_all_clear():
+    """It has no assessments, and took an unknown drug for a harmless one."""
+    shown = report_summary(report(fill(1, 60, drug="Drug 99912345678"), assessments=None))
+    assert "▲ Not assessed  An earlier version made this report." in shown
+    assert [words for words in ALL_CLEAR if words in shown] == []
+
+
+def test_a_past_period_says_nothing_about_today():
+    past = report(fill(1, 200, **OXYCODONE), period=Period(from_on=date(2026, 1, 1), to_on=date(2026, 6, 30)))
+    shown = report_summary(past)
+    assert "▲ Today         Not in this report. It shows 1 Jan 2026 to 30 Jun 2026." in shown
+    assert "Not reached     In the fills of this report: At most" in shown
+    assert "today" not in report_page(past).partition("</style>")[2]
+
+
+def test_buprenorphine_is_an_opioid_in_milligrams():
+    film = fill(1, 5, drug="Buprenorphine", strength="8 mg", form="film", drug_class="opioid", mg_per_day=16)
+    shown = report_summary(report(film, assessments=assessed(0)))
+    assert "Buprenorphine 8 mg film, 16 mg a day, opioid, until" in shown
+    assert "No opioid" not in shown
+
+
+def test_fills_of_one_drug_at_once_are_added_up_and_named():
+    shown = report_summary(report(fill(1, 2, **OXYCODONE, days_early=27), fill(2, 5, **OXYCODONE)))
+    assert "Oxycodone 10 mg, 2 fills at once, 90 MME a day, until 3 January 2027" in shown
+    assert "Fill 1 of 5 December, 27 days early, Ada Sample, Elm Street Pharmacy, until 3 January 2027" in shown
+
+
+@pytest.mark.parametrize(
+    ("fields", "words"),
+    [
+        ({"quantity": "240", "unit": "mL"}, ">240 mL<"),
+        ({"form": "solution", "route": "injection"}, "Oxycodone 10 mg solution (injection)"),
+        ({"is_compound": True}, "Oxycodone 10 mg compound"),
+        ({"is_sedative": True}, ", sedative, until"),
+        ({"sold_on": TODAY, "starts_on": TODAY}, ">Sold 7 December<"),
+        ({"filled_on": date(2025, 12, 1)}, "filled before the period"),
+    ],
+)
+def test_the_page_shows_how_a_drug_was_dispensed(fields, words):
+    assert words in report_page(report(fill(1, 5, **OXYCODONE | fields))).replace("\u00a0", " ")
+
+
+def test_an_animal_is_not_shown_as_its_owner():
+    made = report(fill(1, 5, **OXYCODONE))
+    rex = changed(made, patient=changed(made.patient, animal_name="REX", middle_name="ANN"))
+    assert report_summary(rex).splitlines()[:2] == [
+        "Rex, an animal",
+        "Owner: Robin Ann Example, reported birth date 31 Jan 1980, 12 Elm St, Hartford, CT 06103",
+    ]
+
+
+def test_rule_85_similar_persons_are_named_also_beside_a_report_without_fills():
+    made = report(fill(1, 60, **OXYCODONE))
+    with_fills = report_summary(changed(made, patient=changed(made.patient, similar=(Similar(**BILL),))))
+    for shown in (with_fills, report_summary(report(), [ListedPerson(**BILL)])):
+        assert "Bill Example, born 31 Jan 1980, sex unknown, Avon. To add those fills, choose person 1." in shown
+        assert ("Nothing in this report." in shown, "●" in shown) == (True, False)
+
+
 def test_rule_98_readers_without_indicators_see_no_amounts() -> None:
     """Neither in the sentences nor in the chart or the table."""
     fills = fill(1, 5, **ALPRAZOLAM), fill(2, 22, **OXYCODONE | {"mme_per_day": None})
-    page = report_page(report(*fills, indicators=None, thresholds=None))
+    page = report_page(report(*fills, indicators=None, thresholds=None, assessments=None))
     body = page.partition("</style>")[2]
     assert not [word for word in ("MME", "threshold", "Both at once", "Overlap") if word in body]
 

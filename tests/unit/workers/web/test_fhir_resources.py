@@ -8,18 +8,30 @@ from typing import Any
 
 import pytest
 from fhir.resources.R4B.parameters import Parameters
+from pydantic import BaseModel
 from starlette.requests import Request
 
 from messages.answer import Answer
 from messages.errors import Permanent
-from messages.history import Criteria
-from messages.history_report import AnswerOutcome, HistoryAnswer, Indicator, ListedPerson, Pharmacy
+from messages.history import Animal, Criteria
+from messages.history_report import AnswerOutcome, HistoryAnswer, Indicator, ListedPerson, Pharmacy, Similar
 from tests.house.test_tree import ROOT
-from tests.unit.workers.history_page.test_page import ALPRAZOLAM, OXYCODONE, TODAY, fill, report
+from tests.unit.workers.history_page.test_page import (
+    ALPRAZOLAM,
+    BILL,
+    OXYCODONE,
+    TODAY,
+    UNKNOWN,
+    UNKNOWN_DRUG,
+    assessed,
+    changed,
+    fill,
+    report,
+)
 from workers.history_client import NotAnswered
 from workers.web.fhir.answer import as_parameters, outcome_only
 from workers.web.fhir.front import failed, refusal
-from workers.web.fhir.question import read_question
+from workers.web.fhir.question import ANIMAL, read_question
 
 SOURCE = "https://pmp.example.org/fhir"
 QUESTION = json.loads((ROOT / "examples/fhir_history.json").read_text())
@@ -46,7 +58,7 @@ def test_a_history_has_the_resources_that_the_guide_names() -> None:
     pharmacies = (Pharmacy(no=1, name="ELM STREET PHARMACY", dea="BE1234563", phone="8605550100", address="1 ELM ST"),)
     made = report(*fills, indicators=(danger,), pharmacies=pharmacies, notices=("Ask the pharmacy.",))
     answer = answered("complete", report=made.model_copy(update={"complete_to": made.made_at - timedelta(hours=1)}))
-    assert issues(answer) == [("information", "informational")] * 2
+    assert issues(answer) == [("warning", "incomplete")] + [("information", "informational")] * 3
     entries = answer["parameter"][0]["resource"]["entry"]
     kinds = [one["resource"]["resourceType"] for one in entries]
     assert {kind: kinds.count(kind) for kind in kinds} == {
@@ -61,6 +73,141 @@ def test_a_history_has_the_resources_that_the_guide_names() -> None:
     values = {one["url"].rpartition("extension-")[2]: [*one.values()][1] for one in newest["extension"]}
     assert (values["rx-fill-number"], values["mme"], values["method-of-payment"]["code"]) == (1, 45, "02")
     assert newest["medicationCodeableConcept"]["text"] == "Oxycodone 10 mg"
+
+
+def resources(answer, kind):
+    entries = answer["parameter"][-2]["resource"]["entry"]
+    return [one["resource"] for one in entries if one["resource"]["resourceType"] == kind]
+
+
+def test_rule_93_what_is_unknown_is_a_warning_and_no_status_says_complete():
+    """The guide's example of an incomplete answer has these codes."""
+    overlap = Indicator(rule="opioid_with_benzodiazepine", day=TODAY, last_day=TODAY, value=11, threshold=1, fills=(1,))
+    made = report(
+        fill(1, 5, **UNKNOWN, is_compound=True, partial_fill=1, marks=("late",)), cautions=(UNKNOWN_DRUG,),
+        assessments=assessed(0, "cannot_tell"), indicators=(overlap,),
+    )  # fmt: skip
+    answer = answered("complete", report=made)
+    first = answer["parameter"][-1]["resource"]["issue"][0]
+    assert (first["severity"], first["code"], first["details"]["coding"][0]["code"]) == (
+        "warning",
+        "incomplete",
+        "error",
+    )
+    assert "MedicationDispense-1" in first["diagnostics"]
+    assert '"complete"' not in json.dumps(answer)
+    (dispensed,) = resources(answer, "MedicationDispense")
+    assert [one["text"] for one in dispensed["note"]] == [
+        "Unknown ingredient",
+        "Reported late",
+        "Partial fill",
+        "MME unknown",
+    ]
+    assert (dispensed["type"]["coding"][0]["code"], [*dispensed["medicationCodeableConcept"]]) == ("FFP", ["text"])
+    assert resources(answer, "DetectedIssue")[0]["detail"] == "At least 11 days with an opioid and a benzodiazepine."
+
+
+def test_a_similar_person_with_fills_is_never_no_data():
+    answer = answered("complete", report=report(), persons=(ListedPerson(**BILL),))
+    assert (issues(answer)[0], "no-data" in json.dumps(answer)) == (("warning", "incomplete"), False)
+
+
+def test_an_animal_is_its_own_patient():
+    made = report(fill(1, 5, **OXYCODONE))
+    rex = changed(made.patient, animal_name="REX", identities=(changed(made.patient.identities[0], animal_name="REX"),))
+    (patient,) = resources(answered("complete", report=changed(made, patient=rex)), "Patient")
+    assert (patient["extension"][0]["url"], patient["name"][0]["given"]) == (ANIMAL, ["REX"])
+    assert (patient["gender"], "birthDate" in patient, patient["contact"][0]["name"]["given"]) == (
+        "unknown",
+        False,
+        ["ROBIN"],
+    )
+
+
+LEFT_OUT = {
+    "the guide echoes no request": "format criteria made_for role on_behalf_of",
+    "the source names the program": "state",
+    "the front asks only for one patient, as those who treat": "subject patients alerts access",
+    "clients count it from the resources": "summary.prescriptions summary.fills summary.prescribers summary.pharmacies "
+    "summary.private_pay summary.overlap_days patient.age patient.identities.first_fill_on patient.identities.last_fill_on "
+    "fills.ends_on",
+    "the identities have it": "patient.last_name patient.first_name patient.middle_name patient.date_of_birth "
+    "patient.animal_name patient.zip",
+    "the guide has no element, and the NDC tells it": "fills.schedule fills.drug_class",
+    "the text has it": "cautions.code",
+    "the client knows when it asked": "made_at",
+    "numbers only link resources": "patient.identities.no fills.no prescribers.no pharmacies.no",
+}
+
+
+def variants(part, path=""):
+    """Yield the name of each field, and the part with another value in that field."""
+    others = {
+        bool: lambda old: not old,
+        str: lambda old: f"{old}x",
+        int: lambda old: old + 1,
+        float: lambda old: old + 1,
+    }
+    chosen = {
+        "rule": "opioid_with_benzodiazepine",
+        "result": "cannot_tell",
+        "payment": "Medicare",
+        "gender": "F",
+        "quantity": "7",
+    }
+    for name in type(part).model_fields:
+        value, full = getattr(part, name), f"{path}{name}"
+        if any(full in names.split() for names in LEFT_OUT.values()):
+            continue
+        assert value not in (None, ()), f"Give {full} a value in this test, or name it in LEFT_OUT."
+        if isinstance(value, BaseModel):
+            found = variants(value, f"{full}.")
+        elif isinstance(value, tuple) and isinstance(value[0], BaseModel):
+            found = ((inner, (one, *value[1:])) for inner, one in variants(value[0], f"{full}."))
+        elif isinstance(value, tuple | date):
+            found = [(full, value - timedelta(days=9) if isinstance(value, date) else ())]
+        else:
+            found = [(full, chosen.get(name) or others[type(value)](value))]
+        yield from ((inner, changed(part, **{name: other})) for inner, other in found)
+
+
+def test_each_field_of_a_report_is_translated_or_left_out_by_name():
+    """Another value gives another answer, for a person or for an animal."""
+    whole = fill(
+        1,
+        5,
+        **OXYCODONE,
+        sold_on=TODAY,
+        refills_authorized=1,
+        payment="Medicaid",
+        marks=("late",),
+        mg_per_day=2,
+        days_early=3,
+    )
+    contact = {"dea": "BE1234563", "npi": "1234567893"}
+    high = Indicator(rule="daily_mme", day=TODAY, last_day=TODAY, value=95, threshold=90, fills=(1,))
+    many = changed(high, rule="prescribers_and_dispensers")
+    made = report(whole, indicators=(high, many), cautions=(UNKNOWN_DRUG,), notices=("Ask.",))
+    made = changed(
+        made, prescribers=(changed(made.prescribers[0], **contact),),
+        pharmacies=(changed(made.pharmacies[0], **contact), Pharmacy(no=2, name="OAK")),
+    )  # fmt: skip
+    identity, similar = (
+        changed(made.patient.identities[0], animal_name="REX", zip="06103"),
+        Similar(**BILL, animal_name="REX"),
+    )
+    made = changed(made, patient=changed(made.patient, identities=(identity,), similar=(similar,)))
+
+    def written(one):
+        people = {
+            name: tuple(changed(each, animal_name=None) for each in getattr(one.patient, name))
+            for name in ("identities", "similar")
+        }
+        forms = one, changed(one, patient=changed(one.patient, **people))
+        answers = (HistoryAnswer(message_id="m", request_id="r", outcome="complete", report=form) for form in forms)
+        return [as_parameters(answer, SOURCE, lists_persons=True) for answer in answers]
+
+    assert [name for name, other in variants(made) if written(other) == written(made)] == []
 
 
 def test_rule_83_a_choice_has_no_drugs_and_no_names() -> None:
@@ -126,6 +273,20 @@ def test_a_question_names_patient_practitioner_and_delegate() -> None:
     assert read_question(question("animal-owner", name=[{"family": "Owner"}])).patient.last_name == "Owner"
 
 
+def test_an_animal_is_searched_under_its_owner():
+    """As in the guide's third example, the animal has no birth date. Its sex must not exclude the owner's record."""
+    asked = json.loads(question("animal-owner", name=[{"family": "Cedar", "given": ["Toni"]}], birthDate="1975-06-01"))
+    rex = {"name": [{"family": "Cedar", "given": ["Rex"]}], "gender": "male", "extension": [{"url": ANIMAL}]}
+    next(one for one in asked["parameter"] if one["name"] == "patient")["resource"] = rex
+    found = read_question(json.dumps(asked).encode())
+    owner = Criteria(last_name="Cedar", first_name="Toni", date_of_birth=date(1975, 6, 1))
+    assert (found.patient, found.animal) == (owner, Animal(name="Rex"))
+    alone = read_question(question("patient", **rex))
+    assert (alone.patient.first_name, alone.patient.gender, alone.animal.name) == ("Rex", None, "Rex")
+    human = [{"url": "species", "valueCodeableConcept": {"coding": [{"code": "01"}]}}]
+    assert read_question(question("patient", extension=[{"url": ANIMAL, "extension": human}])).animal is None
+
+
 def with_parameter(**parameter: Any) -> bytes:
     """Return the example question with a further parameter."""
     return json.dumps(QUESTION | {"parameter": [*QUESTION["parameter"], parameter]}).encode()
@@ -134,6 +295,8 @@ def with_parameter(**parameter: Any) -> bytes:
 BAD = [
     (with_parameter(name="pre-stage-only", valueBoolean=True), "pre-stage-only"),
     (with_parameter(name="patient", resource={}), "Parameters.parameter"),
+    (with_parameter(name="person", valuePositiveInt=1), "Parameters.request-id"),
+    (with_parameter(name="request-id", valueString="r"), "Parameters.person"),
     (b"{", "body"),
     (b"[" * 100_000, "body"),
     (b'{"resourceType": "Patient"}', "Parameters.resourceType"),

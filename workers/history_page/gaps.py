@@ -1,0 +1,63 @@
+"""Name what a report lacks. Every form of the report says this before anything else."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from messages.history_report import Caution, HistoryReport, ListedPerson, Pharmacy, Similar
+
+_LATE_DAYS: Final = 3
+"""A pharmacy that has not reported for so many days is named. A closed weekend is two."""
+
+
+@dataclass(frozen=True, slots=True)
+class LatePharmacy:
+    """A pharmacy of this patient whose newest fills may be missing."""
+
+    pharmacy: Pharmacy
+    days: int
+
+
+def late_pharmacies(report: HistoryReport) -> Iterator[LatePharmacy]:
+    """Yield the pharmacies that have not reported the last days of the period."""
+    for one in report.pharmacies:
+        if one.reported_to is not None and one.reported_to < report.period.to_on:
+            days = (report.made_on - one.reported_to).days - 1
+            if days >= _LATE_DAYS:
+                yield LatePharmacy(one, days)
+
+
+def similar_to(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Sequence[Similar | ListedPerson]:
+    """Return who may be the same patient. Beside a report without fills they are ``listed`` in the answer."""
+    return (report.patient.similar or ()) if report.patient else listed
+
+
+def cautions_of(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> list[Caution]:
+    """Return the cautions of a report, and those that its other fields imply.
+
+    Reports of version 0.1.0 have no cautions, and took an unknown drug for a harmless one.
+    """
+    implied = {}
+    if report.thresholds is not None and report.assessments is None:
+        implied["not_assessed"] = (
+            "An earlier version made this report. It may lack doses, overlaps and older supplies. Ask for a new one."
+        )
+    if similar_to(report, listed):
+        implied["similar_persons"] = "Fills of a similar person are not in this report."
+    if report.complete_to < report.made_at:
+        implied["records_pending"] = "The newest records are not in this report yet. Ask again in a few minutes."
+    given = {one.code for one in report.cautions}
+    return [*report.cautions, *(Caution(code=code, text=text) for code, text in implied.items() if code not in given)]
+
+
+def notices_of(report: HistoryReport) -> list[str]:
+    """Return the standing texts of a report. For older clients they repeat the cautions, which are left out here."""
+    said = {one.text for one in report.cautions}
+    return [text for text in report.notices if text not in said]
+
+
+def has_mme(report: HistoryReport) -> bool:
+    """Return whether the report gives daily amounts. Some readers get none (rule 98), and animals have none."""
+    return report.thresholds is not None and (report.patient is None or report.patient.animal_name is None)
