@@ -19,6 +19,7 @@ from handlers.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from messages.message import kinds
 from store.contract import Transaction
+from store.dispensing import drugs
 from store.operations import overview, paused
 from store.operations.overview import COUNTED_MAX, Cause, Status
 from store.operations.paused import Pause
@@ -66,6 +67,7 @@ async def look(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
     """Return the state of the store with what needs a person, the urgent things first."""
     status, pauses = await overview.status(tx, now), await paused.pauses(tx)
     found = [need for check in CHECKS for need in check(status, pauses, policy)]
+    found += _drug_table(await drugs.last_loads(tx), now, policy)
     return Snapshot(status, pauses, sorted(found, key=lambda need: need.urgency != "now"))
 
 
@@ -233,6 +235,22 @@ def _paused(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need
         if status.seen_at - one.since_at > _LONG_PAUSE:
             text = f"{one.part} is paused for {age(one.since_at, status.seen_at)}"
             yield Need("paused", "today", text, "Resume it, or write down why not.", f"pmp resume {one.part}", one.part)
+
+
+def _drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[Need]:
+    command = "pmp drugs update"
+    # A correction does not make an old directory new.
+    newest = loaded.get("directory") or loaded.get("operator")
+    if "earlier" in loaded and "directory" not in loaded:
+        detail = "That release left out products whose schedule the FDA had not filled in. Load the directory again."
+        yield Need("drugs_stale", "today", "The table of drugs is from an earlier release", detail, command)
+    elif newest is None:
+        text = "The table of drugs has only examples" if loaded else "The table of drugs is empty"
+        detail = "Histories cannot assess real drugs, and no review is due. Load the FDA's directory."
+        yield Need("drugs_missing", "today", text, detail, command)
+    elif now - newest > timedelta(days=policy.drug_table_days_max):
+        text = f"The table of drugs is {age(newest, now)} old"
+        yield Need("drugs_stale", "today", text, "Newer products are unknown drugs in histories.", command)
 
 
 CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[Need]], ...] = (

@@ -240,6 +240,9 @@ class Policy(BaseModel):
         le=12,
         description="Digits of an NDC (check R09). After a change the table of monitored drugs is loaded again.",
     )
+    drug_table_days_max: int = Field(
+        35, ge=1, le=3650, description="Days after which the table of drugs is too old, and needs a person (rule 44)."
+    )
     faults_listed_max: int = Field(
         100,
         ge=1,

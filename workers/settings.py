@@ -191,6 +191,11 @@ class Settings(WebSettings):
     lease_seconds: float = Field(
         120.0, gt=1, le=3600, description="How long a process reserves what it sends. Then another process may send it."
     )
+    drug_directory_url: str = Field(
+        "https://www.accessdata.fda.gov/cder/ndctext.zip",
+        pattern=r"^https?://[^@/\s]+(/\S*)?$",
+        description="Where `pmp drugs update` downloads the FDA's NDC directory, or your own copy of it.",
+    )
     operators_on_call: tuple[str, ...] = Field(
         (), description="Addresses that get an e-mail when the system needs a person at once. If empty, nobody does."
     )

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.dates import day_text
+from handlers.dates import counted, day_text
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
 from handlers.dispensing.deadlines import Overdue, listed_to_administrators
+from handlers.dispensing.unknown_drugs import unknown_drugs
 from store.dispensing import submissions
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
@@ -42,6 +43,23 @@ async def reports_to_nobody(context: DigestContext) -> Rows:
     since, until = context.since_last
     senders = await submissions.told_nobody(context.tx, since=since, until=until)
     return first_rows([f"{sender}: {files} {'file' if files == 1 else 'files'}" for sender, files in senders])
+
+
+@digest_section(
+    25,
+    "Fills with unknown drugs",
+    "Histories cannot assess these fills. Ask your operator to update the table of drugs.",
+    needs_you=False,
+)
+async def drugs_unknown(context: DigestContext) -> Rows:
+    """Return how many new fills have an unknown drug. No NDC is named: a rare drug could point to a patient (rule 44)."""
+    last = context.today - timedelta(days=1)
+    found = await unknown_drugs(context.tx, received_from=context.last_on or last, received_to=last)
+    if not found.fills:
+        return Rows()
+    return first_rows(
+        [f"{counted(found.fills, 'fill')} with {counted(len(found.products), 'unknown code')}"], found.fills
+    )
 
 
 def _overdue(one: Overdue) -> str:

@@ -42,7 +42,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "history": ("history:app", "Show prescription histories, as users of the program see them."),
         "lists": ("lists:lists", "Show a list as a portal or a pharmacy reads it: due reviews, open errors, and more."),
         "patients": ("patients:app", "Compare patients who may be one person. Merge them, or undo it."),
-        "drugs": ("drugs:app", "Load, list or look up the drugs that must be reported."),
+        "drugs": ("drugs:app", "Update, list or look up the drugs that must be reported."),
         "strengths": ("drugs:strengths", "Set the strengths of opioids that are loaded as drugs."),
         "doctor": ("broker:doctor", "Check whether RabbitMQ is set up correctly."),
         "topology": ("broker:topology_app", "Show the queues, exchanges and policies of RabbitMQ, or create them."),

@@ -2,71 +2,143 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from io import StringIO
+from dataclasses import asdict
+from datetime import timedelta
+from io import BytesIO
 from pathlib import Path
+from tempfile import TemporaryFile
 from typing import Annotated
 
-from cyclopts import App, Parameter
+from cyclopts import App, Parameter, validators
 
-from handlers.dispensing.drugs import read_drugs
+from handlers.dispensing import drug_changes
+from handlers.dispensing.drugs import DrugFiles, entry_digits
+from handlers.dispensing.products import completed, read_schedule
 from handlers.dispensing.strengths import read_strengths, with_strengths
-from messages.errors import Invalid, Permanent
+from handlers.dispensing.unknown_drugs import unknown_drugs
+from messages.errors import Permanent
+from messages.files.text import lines_of
 from messages.identifiers import normalise_ndc
-from store.contract import Transaction
 from store.dispensing import drugs as store_drugs
-from store.dispensing.drugs import Drug
-from workers.cli.app import AsJson, DryRun, WrongUse, existing_store, site_settings
+from store.dispensing.drugs import Drug, in_force
+from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings
+from workers.cli.drug_loads import download, print_report, read_file, read_stream
 from workers.cli.files import read
 from workers.cli.output import hint, print_json, print_list, say
 from workers.factory import now
+from workers.local.example_drugs import add_examples
 
-app = App(name="drugs", help="Load, list or look up the drugs that must be reported.")
-
-_EXAMPLE = Path(__file__).with_name("example_drugs.csv")
+app = App(name="drugs", help="Update, list or look up the drugs that must be reported.")
 
 Schedule = Annotated[str, Parameter(help="Only this schedule: II, III, IV or V.")]
+Details = Annotated[bool, Parameter(negative="", help="List every row that was completed, corrected or left out.")]
+
+
+@app.command
+async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJson = False) -> None:
+    """Download the FDA's NDC directory and load it. Run this every week.
+
+    Your corrections and discontinued products stay. If the download or the
+    load fails, the table stays as it was. PMP_DRUG_DIRECTORY_URL names the file.
+    """
+    settings = site_settings()
+    files = DrugFiles(settings.programme.ndc_digits)
+    async with existing_store(settings) as store:
+        with TemporaryFile() as file:
+            download(settings.drug_directory_url, file, exempt=settings.unverified_hosts, quiet=json)
+            read_stream(file, "the download", files, quiet=json)
+        if files.corrections or not files.products:
+            raise Permanent("The download is not the FDA's directory. Check PMP_DRUG_DIRECTORY_URL.")
+        loaded = await drug_changes.load(store, files, now=now(), dry_run=dry_run)
+    print_report(files, loaded, dry_run=dry_run, details=details, json=json)
 
 
 @app.command
 async def load(
-    files: Annotated[list[Path] | None, Parameter(help="product.txt, then package.txt; or CSV files.")] = None,
+    files: Annotated[
+        list[Path] | None, Parameter(help="ndctext.zip; or product.txt and package.txt; or CSV files.")
+    ] = None,
     /,
     *,
     example: Annotated[bool, Parameter(negative="", help="Load made-up drugs, to try things out.")] = False,
     dry_run: DryRun = False,
+    details: Details = False,
     json: AsJson = False,
 ) -> None:
-    """Load monitored drugs. A drug with the same NDC is replaced. No drug is removed.
+    """Load the FDA's NDC directory, or your own corrections, from files.
 
     If a file has an error, nothing is loaded, and the line is named.
 
-    Files of the FDA's NDC directory are read as they are: first product.txt,
-    then package.txt. Only Schedules II to V, gabapentin, naloxone, insulin and
-    glucagon are loaded.
+    The directory is read as the FDA publishes it. It replaces the made-up
+    examples, but not your corrections. Discontinued products stay.
 
-    A CSV file has the header ndc,name,schedule,class,monitoring,for_animals.
-    "monitoring" is over_48_hours or any_supply. "for_animals" is yes or no.
-    An NDC without its last 2 digits means all packages of a product.
+    A CSV file has corrections, in the columns ndc, name, schedule, class,
+    monitoring and for_animals. "monitoring" is over_48_hours or any_supply.
+    "for_animals" is yes or no. Write NDCs with hyphens. Without its last group,
+    an NDC means all packages of a product.
 
     It can have three more columns: ingredient,strength,form. Examples are
     oxycodone,10 mg,tablet and fentanyl,25 mcg/h,patch. Patients' histories show
     them, and the daily amount of opioids is computed from them.
     """
-    chosen = [*([_EXAMPLE] if example else []), *(files or [])]
-    if not chosen:
+    if not files and not example:
         raise WrongUse("Name a file, or use --example.")
     settings = site_settings()
+    found = DrugFiles(settings.programme.ndc_digits)
     async with existing_store(settings) as store:
-        known = {one.ndc: one for one in await store.read(_all)}
-        entries = _read(chosen, known, settings.programme.ndc_digits)
-        moment = now()
-        if not dry_run:
-            await store.write(lambda tx: store_drugs.put_all(tx, entries, now=moment))  # all or nothing
+        if example:
+            add_examples(found)
+        for file in files or ():
+            read_file(file, found, quiet=json)
+        loaded = await drug_changes.load(store, found, now=now(), dry_run=dry_run)
+    print_report(found, loaded, dry_run=dry_run, details=details, json=json)
+
+
+@app.command
+async def revert(
+    ndc: Annotated[str, Parameter(help="A product or a package, as in your CSV file.")], /, *, json: AsJson = False
+) -> None:
+    """Take a correction back. The FDA's entry applies again, if there is one."""
+    settings, moment = site_settings(), now()
+    digits = entry_digits(ndc, settings.programme.ndc_digits)
+    if digits is None:
+        raise WrongUse("Write a product as 0093-0058, or a package as 0093-0058-01.")
+    async with existing_store(settings) as store:
+        if not await store.write(lambda tx: drug_changes.take_back(tx, digits, now=moment)):
+            raise Permanent(f"{digits} has no correction. `pmp drugs list --corrections` shows those that exist.")
     if json:
-        print_json({"loaded": 0 if dry_run else len(entries), "read": len(entries)})
+        print_json({"reverted": digits})
     else:
-        say(f"{len(entries)} monitored drugs {'would be ' if dry_run else ''}loaded.")
+        say(f"The correction of {digits} is taken back.")
+
+
+@app.command
+async def unknown(
+    *,
+    days: Annotated[
+        int,
+        Parameter(help="Count the fills received in this many days.", validator=validators.Number(gte=1, lte=36_500)),
+    ] = 90,
+    most: Annotated[
+        int, Parameter(name=("--most", "--limit"), help="Show at most this many.", validator=POSITIVE)
+    ] = 100,
+    json: AsJson = False,
+) -> None:
+    """List the dispensed NDCs that the table does not know, the most frequent first."""
+    settings = site_settings()
+    today = settings.programme.local_date(now())
+    first = today - timedelta(days=days - 1)
+    async with existing_store(settings) as store:
+        found = await store.read(lambda tx: unknown_drugs(tx, received_from=first, received_to=today))
+    print_list(
+        f"Unknown drugs, received since {first}",
+        found.products[:most],
+        {"ndc": lambda one: one.ndc or "no NDC", "fills": "fills", "last filled": "last_filled_on"},
+        json=json,
+        next_steps=("Run `pmp drugs update`. Add what is still unknown with `pmp drugs load FILE.csv`.",),
+    )
+    if len(found.products) > most:
+        hint(f"{len(found.products) - most:,} more are not shown. Raise --most.")
 
 
 async def strengths(
@@ -80,16 +152,19 @@ async def strengths(
     A strength is in milligrams, or for fentanyl_patch in micrograms an hour.
     An NDC without its last 2 digits means all packages of a product.
 
-    Run it after `pmp drugs load`, which replaces the strengths of its drugs.
-    The FDA's directory has the strengths already.
+    Run it after `pmp drugs load`. The strengths are corrections, and survive
+    an update. The FDA's directory has the strengths already.
     """
     settings = site_settings()
-    lines = StringIO(_text(read(file)).removeprefix("\ufeff"), newline="")
+    lines = lines_of(BytesIO(read(file)))
     given = read_strengths(lines, ndc_digits=settings.programme.ndc_digits)
     async with existing_store(settings) as store:
-        drugs, unknown = with_strengths({one.ndc: one for one in await store.read(_all)}, given)
-        moment = now()
-        await store.write(lambda tx: store_drugs.put_all(tx, drugs, now=moment))
+        entries = (await store.read(store_drugs.contents)).entries
+        own = {  # the other packages follow their products
+            ndc: completed(entry.drug) for ndc, entry in entries.items() if in_force(entries, ndc) is entry.drug
+        }
+        drugs, unknown = with_strengths(own, given)
+        await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in drugs}), now=now())
     if unknown:
         hint(
             f"warning: {len(unknown)} strengths are not stored, because their drugs are not loaded (the first is "
@@ -101,34 +176,29 @@ async def strengths(
         say(f"{len(given) - len(unknown)} strengths are loaded.")
 
 
-def _read(files: Sequence[Path], known: dict[str, Drug], ndc_digits: int) -> list[Drug]:
-    found: dict[str, Drug] = {}
-    for file in files:
-        try:
-            lines = StringIO(_text(read(file)), newline="")
-            found |= {one.ndc: one for one in read_drugs(lines, known | found, ndc_digits=ndc_digits)}
-        except Invalid as error:
-            raise Permanent(f"{file.name}: {error.text}", field=error.field) from None
-    return list(found.values())
-
-
-def _text(content: bytes) -> str:
-    """Return the text of a file: UTF-8, or Windows-1252, which the FDA uses for some names."""
-    try:
-        return content.decode("utf-8")
-    except UnicodeDecodeError:
-        return content.decode("cp1252", errors="replace")
-
-
-async def _all(tx: Transaction, schedule: str = "") -> list[Drug]:
-    return [one async for page in store_drugs.listed(tx, schedule=schedule) for one in page]
+def _as_json(drug: Drug) -> dict[str, object]:
+    return asdict(drug) | {"amounts": [(name, float(mg), per) for name, mg, per in drug.amounts or ()]}
 
 
 @app.command(name="list")
-async def list_(*, schedule: Schedule = "", json: AsJson = False) -> None:
+async def list_(
+    *,
+    schedule: Schedule = "",
+    corrections: Annotated[bool, Parameter(negative="", help="Only your own entries.")] = False,
+    json: AsJson = False,
+) -> None:
     """List the monitored drugs by NDC."""
+    wanted = read_schedule(schedule)
+    if wanted is None:
+        raise WrongUse("--schedule takes II, III, IV or V.")
     async with existing_store(site_settings()) as store:
-        entries = await store.read(lambda tx: _all(tx, schedule))
+        table = (await store.read(store_drugs.contents)).entries
+    numbers = sorted(ndc for ndc, entry in table.items() if entry.source == "operator" or not corrections)
+    found = (completed(drug) for ndc in numbers if (drug := in_force(table, ndc)))
+    entries = [drug for drug in found if wanted in ("", drug.schedule)]
+    if json:
+        print_json([_as_json(drug) for drug in entries])
+        return
     print_list(
         "Monitored drugs",
         entries,
@@ -140,8 +210,8 @@ async def list_(*, schedule: Schedule = "", json: AsJson = False) -> None:
             "reported": lambda drug: drug.monitoring.replace("_", " "),
             "animals": lambda drug: "yes" if drug.for_animals else "no",
         },
-        json=json,
-        empty="none. Load them with `pmp drugs load FILE`.",
+        json=False,
+        empty="none" if table else "none. Load them with `pmp drugs update`.",
     )
 
 
@@ -157,12 +227,14 @@ async def show(ndc: Annotated[str, Parameter(help="With or without hyphens.")], 
     if normal is None:
         raise WrongUse(f"An NDC has {digits} digits, or three groups with hyphens.")
     async with existing_store(settings) as store:
-        known = await store.read(lambda tx: store_drugs.by_ndc(tx, [normal]))
-    drug = (known or {}).get(normal)
-    if drug is None:
-        raise Permanent(f"{normal} is not in the table of monitored drugs.")
+        known = await store.read(lambda tx: store_drugs.knowledge_of(tx, [normal]))
+    if normal not in known.monitored:
+        name = known.unmonitored.get(normal)
+        why = "It is unknown" if name is None else f"The FDA lists it as {name}, without a monitored substance"
+        raise Permanent(f"{normal} is not in the table of monitored drugs. {why}.")
+    drug = completed(known.monitored[normal])
     if json:
-        print_json(drug)
+        print_json(_as_json(drug))
         return
     say(f"{normal}: {drug.name}, {f'Schedule {drug.schedule}' if drug.schedule else 'not scheduled'}")
     say(f"  reported: {drug.monitoring.replace('_', ' ')}; for animals: {'yes' if drug.for_animals else 'no'}")

@@ -22,6 +22,7 @@ from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.queue_depths import depths
 from workers.broker.topology import plan
+from workers.local.example_drugs import has_only_examples, start_with_examples
 from workers.local.keys import KEY_ID, SEALING_KEY, make_key, make_keys_of_store, read_sealing_key, with_keys_of_store
 from workers.local.private import Say
 from workers.local.rabbitmq import private_rabbitmq
@@ -53,7 +54,10 @@ async def up(settings: Settings, say: Say) -> None:
             site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
         if is_private:
             async with factory.open_store(site) as store:
+                await start_with_examples(store, site.programme.ndc_digits, factory.now())
                 await add_test_account(store, factory.now())
+                if await has_only_examples(store):
+                    say("Drugs:        made-up examples. For real data, run `pmp drugs update` first.")
         with site_file(site, public_key) if is_private else nullcontext() as file:
             for line in whereabouts(site, public_key, file):
                 say(line)

@@ -153,6 +153,7 @@ CASES: list[tuple[str, dict[str, Any], list[tuple[str, str, str]]]] = [
     ("R24 serial", {"additional": {"serial_number": "S1"}}, [("R24", "error", "additional.serial_jurisdiction")]),
     ("R25", {"patient": {"state": "C1", "zip": "0610"}},
      [("R25", "warning", "patient.state"), ("R25", "warning", "patient.zip")]),
+    ("R26 a name alone", {"patient": {"species": None, "animal_name": "Rex"}}, [("R26", "warning", "patient.species")]),
     ("R26", {"patient": {"species": "02"}}, [("R26", "warning", "patient.animal_name")]),
     ("R27", {"patient": {"first_name": "Unknown"}}, [("R27", "warning", "patient.first_name")]),
     ("R27 last name", {"patient": {"last_name": "PATIENT"}}, [("R27", "warning", "patient.last_name")]),

@@ -6,11 +6,14 @@ import json
 import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from threading import Thread
 
 import pytest
 import structlog
 
+from tests.unit.messages.test_files import zipped
 from workers.cli import main
 
 SAMPLES = Path(__file__).parents[3] / "samples" / "drugs"
@@ -139,3 +142,62 @@ def test_a_wrong_strength_is_named(pmp, tmp_path, line, column):
     (tmp_path / "strengths.csv").write_text(f"ndc,ingredient,strength\n{line}\n")
     code, _, err = pmp("strengths", "strengths.csv")
     assert (code, f"line 2, {column}" in err) == (1, True)
+
+
+@pytest.fixture
+def served(monkeypatch):
+    """What a local server answers in place of the FDA's: status, body, and how many bytes it promises beyond that."""
+    answer = {}
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(answer["status"])
+            self.send_header("Content-Length", str(len(answer["body"]) + answer["missing"]))
+            self.end_headers()
+            self.wfile.write(answer["body"])
+
+        def log_message(self, *_):
+            pass
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        monkeypatch.setenv("PMP_DRUG_DIRECTORY_URL", f"http://127.0.0.1:{server.server_port}/ndctext.zip")
+        monkeypatch.setenv("no_proxy", "127.0.0.1")
+        yield answer
+        server.shutdown()
+
+
+def test_an_update_loads_the_directory_and_a_failed_one_leaves_the_table(pmp, served):
+    directory = zipped({name: (SAMPLES / name).read_bytes() for name in ("package.txt", "product.txt")})
+    pmp("drugs", "load", "--example")
+    before = pmp("drugs", "list")
+    for status, body, missing, exit_code, cause in (
+        (503, b"", 0, 69, "answers 503"),
+        (200, directory[:-40], 40, 69, "ended after"),
+        (200, directory[:-40], 0, 1, "incomplete"),
+        (200, b"<html>Sorry</html>", 0, 1, "is no header"),
+        (200, b"ndc,name,schedule,class,monitoring,for_animals\n", 0, 1, "not the FDA's directory"),
+    ):
+        served.update(status=status, body=body, missing=missing)
+        code, _, err = pmp("drugs", "update")
+        assert (code, cause in err, pmp("drugs", "list")) == (exit_code, True, before)
+    served.update(status=200, body=directory, missing=0)
+    assert json.loads(pmp("drugs", "update", "--json")[1])["loaded"] == 6
+    assert "without a monitored substance" in pmp("drugs", "show", "99901-005-01")[2]
+    for schedule in ("ii", "CII", "2"):
+        listed = json.loads(pmp("drugs", "list", "--schedule", schedule, "--json")[1])
+        assert [one["ndc"] for one in listed] == ["999010001", "99901000110"]
+    assert pmp("drugs", "list", "--schedule", "VI")[0] == 2
+
+
+def test_doubtful_rows_are_named(pmp, tmp_path):
+    (tmp_path / "own.csv").write_text(
+        "Name;NDC;Schedule;Class;Monitoring;For animals;Note\nTablet;999020401;CIV;Benzodiazepine;Over 48 hours;Yes;new\n"
+    )
+    (tmp_path / "product.txt").write_text("PRODUCTNDC\tPROPRIETARYNAME\tDEASCHEDULE\n99911-001\tTwo\twords\tCII\n")
+    code, out, _ = pmp("drugs", "load", "own.csv", "product.txt", "--json", "--details")
+    remarks = [(one["kind"], one["file"], one["line"]) for one in json.loads(out)["remarks"]]
+    assert (code, ("doubtful", "own.csv", 2) in remarks, ("left_out", "product.txt", 2) in remarks) == (0, True, True)
+    assert "with product.txt" in pmp("drugs", "load", str(SAMPLES / "package.txt"))[2]
+    assert "999020401" in pmp("drugs", "list", "--corrections")[1]
+    assert [pmp("drugs", "revert", "99902-0401")[0] for _ in range(2)] == [0, 1]

@@ -37,7 +37,7 @@ def test_status_as_json(store: Path, pmp: Pmp) -> None:
     assert [(one["text"], one["count"]) for one in shown["failures"]] == [("A field is at fault.", 1)]
     assert {need["name"]: need["urgency"] for need in shown["needs"]} == {
         "nobody_consumes": "now", "events_stand_still": "now", "retries_overdue": "now", "sweep_missed": "now",
-        "failures": "today",
+        "failures": "today", "drugs_missing": "today",
     }  # fmt: skip
 
 

@@ -1,0 +1,169 @@
+"""Download and open the files of a load of drugs, and print its report."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from http.client import HTTPException
+from importlib import metadata
+from io import BytesIO
+from pathlib import Path, PurePosixPath
+from time import monotonic
+from typing import IO, Final
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+from handlers.dispensing.drug_changes import Loaded
+from handlers.dispensing.drugs import DrugFiles, Remark
+from messages.errors import Malformed, Misconfigured, Permanent, Transient
+from messages.files.archives import ArchiveLimits, Member, members_of
+from messages.files.text import lines_of
+from workers.cli.files import read
+from workers.cli.output import Bar, hint, print_json, progress_bar, say
+from workers.verified_tls import refuse_unverified_address
+
+LIMITS: Final = ArchiveLimits(bytes_max=400 * 1024 * 1024)
+"""Five times the unpacked directory of 2019."""
+_SILENCE_SECONDS: Final = 60
+_DOWNLOAD_SECONDS_MAX: Final = 3600
+_BLOCK_BYTES: Final = 256 * 1024
+_LINES_A_STEP: Final = 5000
+_LISTED: Final = 10
+_TABLES: Final = ("", ".txt", ".csv", ".tsv")
+_KINDS: Final = {
+    "left_out": "left out, so histories call them unknown",
+    "doubtful": "doubtful",
+    "unknown": "loaded, but their substance is unknown",
+    "replaced": "replaced, though they may have been your corrections",
+    "kept": "kept as they were",
+    "disagreeing": "loaded, though schedule, substance or listings disagree",
+    "strength": "loaded without a usable strength",
+    "corrected": "corrected",
+    "completed": "completed",
+}
+"""The kinds of remarks, those that need a look first."""
+
+
+def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool) -> None:
+    """Write the file at an address into an open file.
+
+    Raises:
+        Transient: the server is away, refuses, or stops before the end.
+        Misconfigured: the address, or one that it leads to, has no verified TLS (rule 63).
+        Malformed: the file is too large.
+    """
+    _check_address(url, exempt)
+    request = Request(url, headers={"User-Agent": f"pmp/{metadata.version('pmp')}"})  # noqa: S310 - the setting is http or https
+    try:
+        with urlopen(request, timeout=_SILENCE_SECONDS) as answer:  # noqa: S310
+            _check_address(answer.url, exempt)
+            size, ends_at = answer.length, monotonic() + _DOWNLOAD_SECONDS_MAX
+            with progress_bar("Downloading", size, quiet=quiet) as bar:
+                while block := answer.read1(_BLOCK_BYTES):
+                    into.write(block)
+                    bar.move_to(into.tell())
+                    if max(into.tell(), size or 0) > LIMITS.bytes_max:
+                        raise Malformed(f"The download has more than {LIMITS.bytes_max:,} bytes.")
+                    if monotonic() > ends_at:
+                        raise _failed(url, "it took more than an hour")
+    except HTTPError as error:
+        error.close()
+        raise _failed(url, f"the server answers {error.code}") from None
+    except (OSError, HTTPException) as error:
+        raise _failed(url, str(getattr(error, "reason", error))) from None
+    if size is not None and into.tell() < size:
+        raise _failed(url, f"it ended after {into.tell():,} of {size:,} bytes")
+
+
+def _check_address(url: str, exempt: Collection[str]) -> None:
+    try:
+        if not url.startswith(("http://", "https://")):
+            raise Misconfigured("PMP_DRUG_DIRECTORY_URL must lead to an https:// address.")
+        refuse_unverified_address(url, exempt)
+    except ValueError as error:
+        raise Misconfigured(f"PMP_DRUG_DIRECTORY_URL: {error}.") from None
+
+
+def _failed(url: str, why: str) -> Transient:
+    return Transient(
+        f"{url.partition('?')[0]} could not be downloaded: {why}. The table is unchanged. Try again later, or fetch the "
+        "file on another machine and run `pmp drugs load ndctext.zip`."
+    )
+
+
+def read_file(path: Path, files: DrugFiles, *, quiet: bool) -> None:
+    """Add a table, or all tables of an archive."""
+    try:
+        with path.open("rb") as file:
+            read_stream(file if file.seekable() else BytesIO(read(path)), path.name, files, quiet=quiet)
+    except OSError as error:
+        raise Malformed(f"{path} cannot be read: {error.strerror or error}.") from None
+
+
+def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) -> None:
+    """Do the same for an open file.
+
+    Raises:
+        Permanent: it is wrong. The error names the file, and the line if there is one.
+    """
+    where = name
+    try:
+        with members_of(file, LIMITS) as members:
+            tables = [member for member in members if _is_table(member)]
+            if not tables:
+                raise Malformed("The archive has no .txt or .csv file. The FDA's text edition is ndctext.zip.")
+            for member in tables:
+                where = f"{name}, {member.name}" if member.name else name
+                with progress_bar(f"Reading {member.name or name}", member.size, quiet=quiet) as bar:
+                    files.read(_with_progress(member, bar), member.name or name)
+    except Permanent as error:
+        raise Permanent(f"{where}: {error.text} Nothing was loaded.", field=error.field) from None
+
+
+def _is_table(member: Member) -> bool:
+    path = PurePosixPath(member.name.lower())
+    return path.suffix in _TABLES and path.stem != "readme"
+
+
+def _with_progress(member: Member, bar: Bar) -> Iterator[str]:
+    for number, line in enumerate(lines_of(member.stream)):
+        if number % _LINES_A_STEP == 0:
+            bar.move_to(member.stream.tell())
+        yield line
+
+
+def print_report(files: DrugFiles, loaded: Loaded, *, dry_run: bool, details: bool, json: bool) -> None:
+    """Print what was loaded, and what was completed, corrected or left out."""
+    if files.packages and not files.has_products and not loaded.number:
+        hint("warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt.")
+    if len(files.examples) > loaded.number and not files.has_products:
+        hint("warning: Examples are left out where a real drug has their NDC.")
+    if json:
+        counts = {"loaded": 0 if dry_run else loaded.number, "read": loaded.number}
+        print_json(counts | ({"remarks": loaded.remarks} if details else {}))
+    else:
+        say(f"{loaded.number} monitored drugs {'would be ' if dry_run else ''}loaded.")
+        if files.has_products:
+            say(f"{len(files.unmonitored)} other products have no monitored substance.")
+    if not (json and details):
+        for line in _remark_lines(loaded.remarks, details=details):
+            (hint if json else say)(line)
+
+
+def _remark_lines(remarks: Sequence[Remark], *, details: bool) -> Iterator[str]:
+    is_cut = False
+    for kind, title in _KINDS.items():
+        of_kind = [remark for remark in remarks if remark.kind == kind]
+        shown = of_kind if details else _first(of_kind)
+        if shown:
+            yield f"\n{title.capitalize()}: {len(of_kind)}"
+        for remark in shown:
+            place = f"{remark.file}, line {remark.line}: " if remark.line else ""
+            yield f"  {place}{remark.ndc} {remark.name}: {remark.text}"
+        is_cut = is_cut or len(shown) < len(of_kind)
+    if is_cut:
+        yield "\nRun it again with --details to see all rows."
+
+
+def _first(remarks: Sequence[Remark]) -> list[Remark]:
+    """Return the first remarks, and every one about a scheduled row that was left out."""
+    return [one for place, one in enumerate(remarks) if place < _LISTED or (one.kind == "left_out" and one.schedule)]
