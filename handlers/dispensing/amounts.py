@@ -41,6 +41,11 @@ class Part(NamedTuple):
         size = "" if self.size == 1 else f"{plain(self.size)} "
         return f"{self.unit}/{size}{self.of}" if self.of else self.unit
 
+    @property
+    def is_hourly(self) -> bool:
+        """Tell whether it is the amount of one hour."""
+        return self.of == "h" and self.size == 1
+
     def amount(self, ingredient: str) -> Amount:
         """Return the milligrams in one unit, milliliter, gram or hour."""
         per, times = _PER[self.of]

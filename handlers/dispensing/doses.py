@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from decimal import Decimal, InvalidOperation
+from decimal import Context, Decimal, InvalidOperation
 from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -24,6 +24,8 @@ _DAYS_WORN: Final = MappingProxyType({"fentanyl": 3, "buprenorphine": 7})
 """For how long a patch is worn, by its label."""
 _UNITS: Final = MappingProxyType({"01": "each", "02": "mL", "03": "g"})
 _QUANTITY_MOST: Final = 10**9
+_ROUNDED: Final = Context(prec=20)
+"""3 mL of 10 mg/3 mL are 10 mg, not a little less: that could miss a threshold."""
 
 
 class Dose(NamedTuple):
@@ -66,7 +68,7 @@ def daily_dose(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> Dos
         mg = amount.mg * count / days
         return Dose(Decimal(0), mg) if mg <= BUPRENORPHINE_MG_MOST else unknown
     factor = _factor(opioid, drug)
-    mme = None if factor is None else _as_salt(opioid, amount, drug) * factor * count / days
+    mme = None if factor is None else _ROUNDED.plus(_as_salt(opioid, amount, drug) * factor * count) / days
     return Dose(mme) if mme is not None and mme <= MME_MOST else unknown
 
 

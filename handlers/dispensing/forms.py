@@ -7,7 +7,7 @@ from typing import Final
 from handlers.dispensing.substances import words_of
 
 _SOLID: Final = frozenset(
-    "cap caplet caplets caps capsule capsules film lozenge odt softgel suppository tab tablet tablets tabs troche".split()
+    "cap caplet caplets caps capsule capsules film lozenge odt pill softgel suppository tab tablet tablets tabs troche".split()
 )
 _LIQUID: Final = frozenset("concentrate drops elixir liquid soln solution susp suspension syrup tincture".split())
 _ROUTES: Final = tuple(
@@ -41,9 +41,9 @@ def route_of(form: str, routes: str = "") -> str:
     return "transmucosal" if "film" in words else ""
 
 
-def says_extended(text: str) -> bool:
-    """Tell whether a form or a product's name says that the release is extended."""
-    words = words_of(text)
+def says_extended(form: str, name: str) -> bool:
+    """Tell whether the form or the name of a product says that its release is extended. In a syrup's name, CD is codeine."""
+    words = words_of(form if counted_in(form) == "mL" else f"{form} {name}")
     return not _EXTENDED.isdisjoint(words) or {"controlled", "release"} <= set(words)
 
 

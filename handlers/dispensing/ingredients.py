@@ -23,7 +23,7 @@ _SALTS: Final = frozenset(
 _ADDED: Final = ("acetaminophen", "aspirin", "caffeine", "ibuprofen", "naloxone")
 """These stand behind the drug that is monitored, as on the label: hydrocodone/acetaminophen."""
 _SHORT_NAMES: Final = MappingProxyType({"apap": "acetaminophen", "asa": "aspirin"})
-_UNNAMED_MG_LEAST: Final = 200
+_UNNAMED_MG_LEAST: Final = Decimal(200)
 """``oxycodone``, ``5-325 mg``: so large a second amount is that of a pain reliever whose name was left out."""
 
 
@@ -101,6 +101,8 @@ def read_parts(ingredient: str, strength: str) -> dict[str, Part]:
 
 def _without_salt(name: str) -> str:
     first, *rest = name.split()
+    if first in _SALTS:  # sodium citrate
+        return " ".join([first, *rest])
     return " ".join([first, *(word for word in rest if word.strip(",.") not in _SALTS)])
 
 
@@ -139,7 +141,7 @@ def mme_of_unit(ingredient: str, strength: str) -> Decimal | None:
         _, mg, per = part.amount(name)
         if per == "h":  # a patch; its factor is for a microgram an hour
             factor = factors().get(f"{name}_patch")
-            return None if factor is None or (part.size, part.of) != (1, "h") else mg * 1000 * factor
+            return None if factor is None or not part.is_hourly else mg * 1000 * factor
         if name in factors():
             return mg * factors()[name]
     return None

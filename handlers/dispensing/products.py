@@ -43,6 +43,8 @@ _FDA_CLASS: Final = re.compile(r"(opioid) agonist|(benzodiazepine)s? \[|nervous 
 _PATCH_RATES: Final = frozenset(map(Decimal, "12 12.5 25 37.5 50 62.5 75 87.5 100".split()))
 """The micrograms an hour in which fentanyl patches are made. Some listings leave out the hour, or name all 72."""
 _DILUTION: Final = "[hp_"
+_PACKS: Final = frozenset({"kit", "pack"})
+_PAIN_RELIEVERS: Final = ("acetaminophen", "aspirin", "ibuprofen")
 
 
 class Note(NamedTuple):
@@ -83,33 +85,47 @@ def judge_product(ndc: str, row: Mapping[str, str | None]) -> Judgement:
     """Return what a row of the FDA's ``product.txt`` is."""
     substances, generic = row.get("SUBSTANCENAME") or "", row.get("NONPROPRIETARYNAME") or ""
     brand, column = row.get("PROPRIETARYNAME") or "", (row.get("DEASCHEDULE") or "").strip()
-    word = suspect_word(substances) or suspect_word(generic) or suspect_word(brand)
+    word = suspect_word(f"{substances};{generic};{brand}")
     if not (word or column):
-        return _without_suspect_word(substances, generic, row.get("PHARM_CLASSES") or "")
-    listed = read_schedule(column) or ""
-    if not substances_in(substances) and (listed or not substances.strip()):
+        return _without_suspect_word(row, substances, generic, brand)
+    listed, units = read_schedule(column) or "", row.get("ACTIVE_INGRED_UNIT") or ""
+    found, named = substances_in(substances), substances_in(generic) or substances_in(brand)
+    if not listed and found and _DILUTION in units:
+        is_opioid = any(one.drug_class == "opioid" for one in found)
+        return _unknown("it is a homeopathic opioid without a schedule") if is_opioid else _NOT_MONITORED
+    if named and not found and (listed or not substances.strip()):
         # A kit has no substances, and some rows have a wrong one. Their strengths then belong to something else.
-        named = substances_in(generic) or substances_in(brand)
-        ingredient = generic if substances_in(generic) else "/".join(one.name for one in named)
-        if named:
-            note = Note("completed", f"the substance is taken from its name: {named[0].name}")
-            return _from_fda(ndc, row, listed, ("; ".join(read_names(ingredient)), "", ""), note)
-    units = row.get("ACTIVE_INGRED_UNIT") or ""
-    if not listed:
-        if not substances_in(substances):
-            return _unknown(
-                f"'{word}' suggests a monitored substance" if word else f"the FDA gives the schedule {column}"
-            )
-        if all(_DILUTION in unit for unit in units.split(";")):
-            is_opioid = any(one.drug_class == "opioid" for one in substances_in(substances))
-            return _unknown("it is a homeopathic opioid without a schedule") if is_opioid else _NOT_MONITORED
-    return _from_fda(ndc, row, listed, (substances or generic, row.get("ACTIVE_NUMERATOR_STRENGTH") or "", units))
+        names = read_names(generic) if substances_in(generic) else [one.name for one in named]
+        note = Note("completed", f"the substance is taken from its name: {named[0].name}")
+        return _from_fda(ndc, row, listed, (";".join(names), "", ""), note)
+    if found and (lacking := _lacking(found, named)):
+        note = Note("disagreeing", f"its name has {lacking}, but its substances are {substances.lower()}")
+        return _from_fda(ndc, row, listed, (f"{substances};{lacking}", "", ""), note)
+    if not (found or listed):
+        return _unknown(f"'{word}' suggests a monitored substance" if word else f"the FDA gives the schedule {column}")
+    return _from_fda(
+        ndc, row, listed, (substances or generic or brand, row.get("ACTIVE_NUMERATOR_STRENGTH") or "", units)
+    )
 
 
-def _without_suspect_word(substances: str, generic: str, classes: str) -> Judgement:
-    if not substances.strip() and generic.strip().lower() in ("", "kit"):
-        return _unknown("nothing says what is in it")
-    if "Opioid Agonist" in classes and not is_harmless(substances):
+def _lacking(found: Sequence[Substance], named: Sequence[Substance]) -> str:
+    """Return a scheduled substance of the name that the list of substances contradicts, or an empty text.
+
+    Opium is measured by its morphine, and a name may say amphetamine for dextroamphetamine. Neither is a contradiction.
+    """
+    kinds = {(one.schedule, one.drug_class) for one in found if one.drug_class == "stimulant"}
+    same = {"opium", "paregoric"} if any(one.name == "morphine" for one in found) else set()
+    others = (one for one in named if one not in found and one.name not in same)
+    return next((one.name for one in others if one.schedule and (one.schedule, one.drug_class) not in kinds), "")
+
+
+def _without_suspect_word(row: Mapping[str, str | None], substances: str, generic: str, brand: str) -> Judgement:
+    if not substances.strip():
+        words = set(words_of(generic))
+        is_fancy = generic == brand and words & _PACKS and "OTC" not in (row.get("PRODUCTTYPENAME") or "")
+        if is_fancy or words <= _PACKS:
+            return _unknown("nothing says what is in it")
+    if "Opioid Agonist" in (row.get("PHARM_CLASSES") or "") and not is_harmless(substances):
         return _unknown("the FDA calls it an opioid, but it has no schedule")
     return _NOT_MONITORED
 
@@ -127,6 +143,18 @@ def _from_fda(
             "PROPRIETARYNAME", "PROPRIETARYNAMESUFFIX", "NONPROPRIETARYNAME", "DOSAGEFORMNAME", "ROUTENAME", "PHARM_CLASSES",
         )
     )  # fmt: skip
+    is_extended = says_extended(form, f"{brand} {suffix} {generic}")
+    verdict, drug, more = _from_cells(listed, cells, form, routes, classes, is_extended)
+    if drug is not None:
+        drug = replace(drug, ndc=ndc, name=(brand or generic or drug.composition.ingredient)[:_NAME_CHARS_MAX])
+    return Judgement(verdict, drug, notes + more)
+
+
+@lru_cache(maxsize=4096)
+def _from_cells(
+    listed: str, cells: tuple[str, str, str], form: str, routes: str, classes: str, is_extended: bool
+) -> Judgement:
+    """Return the product without number and name. Most products are sold by many labelers."""
     given, found = read_composition(*cells, form), substances_in(cells[0])
     if not listed and all(one.is_decontrolled for one in found):
         return _NOT_MONITORED
@@ -134,19 +162,19 @@ def _from_fda(
     fda_class = named[named.lastindex or 0].lower() if named else ""
     is_any_supply = not listed and all(one.is_any_supply for one in found)
     entry = Drug(
-        ndc,
-        (brand or generic or given.ingredient)[:_NAME_CHARS_MAX],
+        "",
+        "",
         listed,
         "" if found else fda_class,
         "any_supply" if is_any_supply else "over_48_hours",
         not is_any_supply,
         given,
     )
-    drug = _described(entry, route_of(form, routes), says_extended(f"{form} {brand} {suffix} {generic}"))
+    drug = _described(entry, route_of(form, routes), is_extended)
     if found:
-        notes += tuple(_differences(replace(entry, drug_class=fda_class), drug))
+        notes = tuple(_differences(replace(entry, drug_class=fda_class), drug))
     else:
-        notes += (
+        notes = (
             Note("disagreeing", f"the FDA gives Schedule {listed}, but {given.ingredient} is not known as controlled"),
         )
     if found and _lacks_strength(drug):
@@ -176,6 +204,10 @@ def typed_drug(entry: Drug) -> Judgement:
         notes.append(Note("unknown", "neither its ingredient nor its class is known, so reports call it unknown"))
     elif _lacks_strength(drug) and (drug.drug_class == "opioid" or entry.composition.strength):
         notes.append(_strength_note(entry.composition.strength))
+    elif drug.drug_class == "opioid" and not _substances_of(drug):
+        notes.append(Note("strength", f"the opioid {drug.composition.ingredient} is not known, so its dose is unknown"))
+    elif drug.drug_class == "opioid" and drug.composition.form and not drug.route:
+        notes.append(Note("strength", f"the form {drug.composition.form} names no route, so its dose is unknown"))
     return Judgement("monitored", drug, tuple(notes))
 
 
@@ -201,7 +233,7 @@ def _completed(entry: Drug) -> Drug:
         drug_class=_read_class(entry.drug_class),
         composition=Composition(ingredient, strength, form),
     )
-    drug = _described(entry, entry.route or route_of(form), says_extended(f"{form} {entry.release} {entry.name}"))
+    drug = _described(entry, entry.route or route_of(form), says_extended(f"{form} {entry.release}", entry.name))
     # A state may be stricter than the federal regulation, so a schedule that the operator may have given is never lowered.
     return replace(drug, schedule=strictest(drug.schedule, entry.schedule))
 
@@ -231,8 +263,8 @@ def _described(entry: Drug, route: str, is_extended: bool) -> Drug:
         names, strength = list(parts), written([(part.value, part.measure) for part in parts.values()])
     route = route or ("transdermal" if any(one.per == "h" for one in amounts) else "")
     is_extended = is_extended or any(one.per == "h" for one in amounts) or _too_strong_for_immediate(amounts)
-    if is_extended and form in ("tablet", "capsule", "suspension"):
-        form = f"ER {form}"
+    if is_extended:
+        form = next((f"ER {kind}" for kind in ("tablet", "capsule", "suspension") if kind in form), form)
     schedule = strictest(*(schedule_of(one, names, amounts, form, entry.schedule) for one in found))
     if not any(one.schedule or one.is_decontrolled for one in found):
         schedule = entry.schedule
@@ -259,14 +291,21 @@ def _checked(parts: dict[str, Part], form: str, route: str) -> dict[str, Part]:
         if is_opioid and (route == "transdermal" or part.of in ("h", "day")):
             # What a patch contains is not what it releases, so only a rate for one hour is of use.
             is_rate = part.unit == "mcg" and part.value in _PATCH_RATES and name == "fentanyl" and part.of in ("", "h")
-            if (part.size, part.of) != (1, "h") and not is_rate:
+            if not part.is_hourly and not is_rate:
                 return {}
             parts[name] = part._replace(size=Decimal(1), of="h")
         amount = parts[name].amount(name)
         fitting = {"each": ("each", "h"), "mL": ("mL", "g")}.get(counted_in(form) if route != "injection" else "")
         if (fitting and amount.per not in fitting) or not all(one.allows(amount) for one in found):
             return {}
-    return parts
+    return {} if _is_swapped(parts) else parts
+
+
+def _is_swapped(parts: Mapping[str, Part]) -> bool:
+    """Tell whether the amounts are not in the order of the names. A mixture has more pain reliever, and less naloxone."""
+    mg = {name: part.amount(name).mg for name, part in parts.items()}
+    first = next(iter(mg.values()), Decimal(0))
+    return any(mg.get(name, first) < first for name in _PAIN_RELIEVERS) or mg.get("naloxone", first) > first
 
 
 def _too_strong_for_immediate(amounts: Sequence[Amount]) -> bool:

@@ -31,7 +31,6 @@ class Case:
     base: Decimal = Decimal(1)
     form: str = ""
     is_mixture: bool = False
-    if_listed: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -132,16 +131,10 @@ def schedule_of(substance: Substance, names: Sequence[str], amounts: Sequence[Am
         return ""
     amount = next((one for one in amounts if substance in substances_in(one.ingredient)), None)
     others = [found for found in map(substances_in, names) if substance not in found]
-    is_mixture = any(all(one.drug_class != "opioid" for one in found) for found in others)
+    is_mixture = any(all(one.drug_class != "opioid" and one.schedule != "II" for one in found) for found in others)
     for case in substance.cases:
-        if case.form not in form or (case.if_listed and listed != case.schedule):
-            continue
-        if amount is None and case.most:
-            fits = listed == case.schedule
-        elif case.is_mixture and not is_mixture:
-            fits = False
-        else:
-            fits = amount is None or not case.most or amount.mg * case.base <= case.most.get(amount.per, 0)
-        if fits:
+        is_listed = listed == case.schedule
+        is_within = not case.most or (amount.mg * case.base <= case.most.get(amount.per, 0) if amount else is_listed)
+        if is_within and case.form in form and (is_mixture or is_listed or not case.is_mixture):
             return case.schedule
     return substance.schedule
