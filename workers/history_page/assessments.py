@@ -10,7 +10,7 @@ def not_reached(report: HistoryReport) -> list[str]:
     """Return a sentence for each indicator that is known not to be reached."""
     if (limits := report.thresholds) is None:
         return []
-    found = (one for one in report.assessments or () if one.result == "not_reached" and one.is_complete)
+    found = (one for one in reversed(report.assessments or ()) if one.result == "not_reached" and one.is_complete)
     return [_at_most(one, report, limits) for one in found]
 
 
@@ -18,7 +18,7 @@ def cannot_tell(report: HistoryReport) -> list[str]:
     """Return a sentence for each indicator that may be reached or not."""
     if (limits := report.thresholds) is None:
         return []
-    found = (one for one in report.assessments or () if one.result != "reached")
+    found = (one for one in reversed(report.assessments or ()) if one.result != "reached")
     return [_at_least(one, limits) for one in found if one.result == "cannot_tell" or not one.is_complete]
 
 
@@ -44,9 +44,7 @@ def _at_least(one: Assessment, limits: Thresholds) -> str:
         return f"At least {_people(one, limits)}." if one.highest else "The number of prescribers is not known."
     if one.rule == "opioid_with_benzodiazepine":
         return "An opioid with a benzodiazepine cannot be ruled out."
-    known = (
-        f"At least {number(one.highest)} MME a day on the highest day" if one.highest else "The daily MME is not known"
-    )
+    known = f"A peak of at least {number(one.highest)} MME a day" if one.highest else "The daily MME is not known"
     return f"{known} (threshold {limits.daily_mme})."
 
 

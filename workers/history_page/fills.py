@@ -10,7 +10,7 @@ from workers.history_page.wording import count, long, number, readable
 
 _MARKS: Final = {"late": "reported late", "not_reportable": "need not be reported"}
 _PLAIN_ROUTES: Final = ("", "oral")
-_FORMS_WITH_ROUTE: Final = ("inject", "patch", "supposit", "lozenge")
+_FORMS_WITH_ROUTE: Final = ("inject", "patch", "supposit", "lozenge", "film")
 
 
 def drug_name(fill: Fill, *, is_brief: bool = False) -> str:

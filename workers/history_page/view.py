@@ -75,6 +75,7 @@ class Active:
     """One drug that the patient has today: each of its fills, with the day on which it and its refills end."""
 
     rows: Sequence[tuple[Row, date]]
+    refills: Sequence[Row]
 
     @property
     def fill(self) -> Fill:
@@ -140,18 +141,37 @@ class View:
     def active(self) -> list[Active]:
         """Return what the patient has today, opioids first. A refill that waits makes a supply longer."""
         waiting = sorted(
-            (row.fill for row in self.rows if row.fill.starts_on > self.today), key=lambda one: one.starts_on
+            (row for row in self.rows if row.fill.starts_on > self.today), key=lambda row: row.fill.starts_on
         )
-        drugs: dict[tuple[str, ...], list[tuple[Row, date]]] = {}
-        for row in sorted(self.rows, key=lambda row: CLASSES.index(row.fill.drug_class)):
+        drugs: dict[tuple[str, ...], tuple[list[tuple[Row, date]], list[Row]]] = {}
+        for row in sorted(self.rows, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)):
             if row.fill.starts_on <= self.today <= row.fill.ends_on:
+                rows, refills = drugs.setdefault(_product(row.fill), ([], []))
                 until = row.fill.ends_on
                 for refill in [*waiting]:
-                    if (_product(refill), refill.starts_on) == (_product(row.fill), until + DAY):
-                        until = refill.ends_on
+                    if (_product(refill.fill), refill.fill.starts_on) == (_product(row.fill), until + DAY):
+                        until = refill.fill.ends_on
                         waiting.remove(refill)
-                drugs.setdefault(_product(row.fill), []).append((row, until))
-        return [Active(rows) for rows in drugs.values()]
+                        refills.append(refill)
+                rows.append((row, until))
+        return [Active(*one) for one in drugs.values()]
+
+    @property
+    def is_calm(self) -> bool:
+        """Return whether green may be used. It reads as an all-clear, so nothing else on the page may ask for a look."""
+        active = self.active
+        is_mixed = any(one.fill.drug_class == "opioid" for one in active) and any(
+            one.fill.is_sedative for one in active
+        )
+        is_doubled = any(len(one.rows) > 1 for one in active)
+        return self.is_current and not (self.cautions or self.late or self.findings or is_mixed or is_doubled)
+
+    @property
+    def unnamed_peak(self) -> float | None:
+        """Return the highest daily MME, unless an indicator has it. One that still lasts has the value of today."""
+        peak = self.assessment("daily_mme")
+        named = [one.indicator.value for one in self.findings if one.indicator.rule == "daily_mme"]
+        return peak.highest if peak and named and peak.highest > max(named) else None
 
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:

@@ -272,7 +272,8 @@ class _History:
         is_exact = any(known.rule == one.rule and known.is_complete for known in self.report.assessments or ())
         text = f"{count(int(one.value), 'day')} with an opioid and a benzodiazepine."
         if one.rule == "daily_mme":
-            text = f"{number(one.value)} MME a day. The threshold is {number(one.threshold)} MME a day."
+            when = "today" if one.last_day >= self.report.made_on else "at the peak"
+            text = f"{number(one.value)} MME a day {when}. The threshold is {number(one.threshold)} MME a day."
         elif one.rule == "prescribers_and_dispensers":
             pharmacies = len({fill.pharmacy for fill in self.report.fills if fill.no in one.fills})
             text = f"{count(int(one.value), 'prescriber')} and {count(pharmacies, 'pharmacy', 'pharmacies')}"

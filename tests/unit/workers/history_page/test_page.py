@@ -40,8 +40,8 @@ def assessed(mme=45, result="not_reached"):
     known = {"result": result, "is_complete": result != "cannot_tell"}
     return (
         Assessment(rule="prescribers_and_dispensers", result="not_reached", highest=2, pharmacies=1, is_complete=True),
-        Assessment(rule="daily_mme", highest=mme, **known),
         Assessment(rule="opioid_with_benzodiazepine", highest=0, **known),
+        Assessment(rule="daily_mme", highest=mme, **known),
     )
 
 
@@ -133,11 +133,11 @@ def test_rule_93_what_was_not_assessed_comes_first_and_nothing_is_ruled_out():
     )  # fmt: skip
     assert report_summary(made).splitlines()[3:] == [
         "▲ Not assessed  One drug is not known.",
-        "                Drug 99912345678 (fill 1)",
+        "                Drug 99912345678 (fill 1, Elm Street Pharmacy)",
         "Active today    Oxycodone 10 mg, 45 MME a day, until 31 December",
         "                Drug 99912345678, not assessed, until 31 December",
-        "                Together at least 45 MME a day",
-        "▲ Cannot tell   At least 45 MME a day on the highest day (threshold 90). "
+        "                In all at least 45 MME a day",
+        "▲ Cannot tell   A peak of at least 45 MME a day (threshold 90). "
         "An opioid with a benzodiazepine cannot be ruled out.",
         "Not reached     At most 2 prescribers and 1 pharmacy within 90 days (threshold 5 and 5).",
     ]
@@ -160,8 +160,19 @@ def test_a_past_period_says_nothing_about_today():
     past = report(fill(1, 200, **OXYCODONE), period=Period(from_on=date(2026, 1, 1), to_on=date(2026, 6, 30)))
     shown = report_summary(past)
     assert "▲ Today         Not in this report. It shows 1 Jan 2026 to 30 Jun 2026." in shown
-    assert "Not reached     In the fills of this report: At most" in shown
+    assert "Not reached     In the fills of this report: At most 45 MME" in shown
     assert "today" not in report_page(past).partition("</style>")[2]
+
+
+def test_an_opioid_with_a_sleep_aid_is_not_green():
+    shown = report_summary(report(fill(1, 5, **OXYCODONE), fill(2, 5, drug="Zolpidem", is_sedative=True)))
+    assert ("Zolpidem, sedative" in shown, "Not reached" in shown, "●" in shown) == (True, True, False)
+
+
+def test_a_falling_dose_keeps_its_peak():
+    high = Indicator(rule="daily_mme", day=date(2026, 11, 1), last_day=TODAY, value=95, threshold=90, fills=(1,))
+    made = report(fill(1, 5, **OXYCODONE), indicators=(high,), assessments=assessed(240, "reached"))
+    assert "95 MME a day, threshold of 90 reached since 1 November, with a peak of 240" in report_summary(made)
 
 
 def test_buprenorphine_is_an_opioid_in_milligrams():
