@@ -85,8 +85,8 @@ class _Table:
             self._remove_examples()
         for drug in files.products.values():
             self._add_product(drug)
-        for ndc in (self._entries.keys() | self._covered.keys()) & files.unmonitored.keys():
-            self._unmonitor(ndc)
+        for ndc in sorted((self._entries.keys() | self._covered.keys()) & files.unmonitored.keys()):
+            self._unmonitor(ndc, files.unmonitored[ndc])
         for ndc in files.packages:
             product = self._entries.get(ndc[:-PACKAGE_DIGITS])
             if product is not None and product.source != "example":
@@ -129,7 +129,7 @@ class _Table:
         old = self._entries.get(drug.ndc)
         if old is not None and old.source == "operator":
             self._remark("kept", old.drug, f"Your correction stays. The directory says: {described(drug)}.")
-        elif old is not None and old.source == "earlier" and old.drug.name != drug.name:
+        elif old is not None and old.source == "earlier" and old.drug.name.casefold() != drug.name.casefold():
             self._remark("replaced", drug, f"The entry was {described(old.drug)}. Load it again if it was yours.")
         elif old is not None and old.drug.composition.strength and not drug.composition.ingredient:
             self._remark("kept", old.drug, "The entry stays, because the directory no longer says what it contains.")
@@ -142,10 +142,17 @@ class _Table:
         (self._covered if self.is_corrected(ndc) else self._entries)[ndc] = entry
         self.loaded.add(ndc)
 
-    def _unmonitor(self, ndc: str) -> None:
+    def _unmonitor(self, ndc: str, name: str) -> None:
         self._covered.pop(ndc, None)
         old = self._entries.get(ndc)
-        if old is not None:  # the directory may have lost the schedule, so a person decides
+        if old is None:
+            return
+        if old.source != "operator" and not old.drug.schedule and old.drug.name == name:
+            del self._entries[ndc]
+            self._remark(
+                "corrected", old.drug, "It is no longer monitored: the directory lists no such substance in it."
+            )
+        else:  # the directory may have lost the schedule, so a person decides
             self._entries[ndc] = old._replace(source="operator")
             text = "It stays, as a correction. The directory lists no monitored substance in it."
             self._remark("kept", old.drug, text)

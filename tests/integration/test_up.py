@@ -90,6 +90,7 @@ def test_an_operator_works_beside_it_and_ctrl_c_ends_all(tmp_path: Path) -> None
         plain = json.loads(pmp(tmp_path, variables, "submit", str(SAMPLE), "--json")[1])
         assert plain["result"] == answer["result"]
         assert pmp(tmp_path, {}, "doctor")[0] == 0
+        assert "EXAMPLE OPIOID" in pmp(tmp_path, {}, "drugs", "list")[1]
         key = f"{variables['SEALING_KEY_ID']} {variables['SEALING_PUBLIC_KEY']}\n"
         assert pmp(tmp_path, {}, "keys", "public") == (0, key)
         assert published_by_http(tmp_path, variables, "ticket.opened", "m1") == {"routed": True}

@@ -142,7 +142,7 @@ def print_report(files: DrugFiles, loaded: Loaded, *, dry_run: bool, details: bo
         print_json(counts | ({"remarks": loaded.remarks} if details else {}))
     else:
         say(f"{loaded.number} monitored drugs {'would be ' if dry_run else ''}loaded.")
-        if files.has_products:
+        if files.unmonitored:
             say(f"{len(files.unmonitored)} other products have no monitored substance.")
     if not (json and details):
         for line in _remark_lines(loaded.remarks, details=details):

@@ -3,11 +3,14 @@
 from dataclasses import replace
 from datetime import timedelta
 from importlib import resources
+from types import SimpleNamespace
 
 import pytest
 
 from handlers import needs
+from handlers.digest import Rows
 from handlers.dispensing import drug_changes
+from handlers.dispensing.digest import drugs_unknown
 from handlers.dispensing.drugs import DrugFiles
 from handlers.dispensing.unknown_drugs import unknown_drugs
 from handlers.policy import Policy
@@ -169,3 +172,15 @@ async def test_the_migration_tells_corrections_from_the_directory(store):
     assert await strengths(store, PACKAGE, "99911000201") == ["10 mg", "20 mg"]
     await load(store, oxycodone(30), oxycodone(30, "99911-002"), oxycodone(30, "99911-003"), PACKAGES)
     assert await strengths(store, PACKAGE, "99911000201", "99911000301") == ["10 mg", "20 mg", "30 mg"]
+
+
+async def test_the_daily_e_mail_counts_fills_with_unknown_drugs(store):
+    await load(store, oxycodone(5))
+    await bring(store, record("1", product_id=PACKAGE), record("2"), record("3"))
+
+    async def section(tx, days):
+        day = SimpleNamespace(tx=tx, today=NOW.date() + timedelta(days=days), last_on=None)
+        return await drugs_unknown(day)
+
+    assert await store.read(lambda tx: section(tx, 1)) == Rows(("2 fills with 1 unknown code",), 2)
+    assert await store.read(lambda tx: section(tx, 2)) == Rows()
