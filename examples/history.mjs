@@ -44,8 +44,9 @@ async function main(requester, last_name, first_name, date_of_birth) {
     console.log(opened.outcome, opened.persons ?? "");
     return;
   }
-  const { patient, fills, prescribers } = opened.report;
+  const { patient, fills, prescribers, cautions = [] } = opened.report;
   console.log(`${patient?.first_name ?? first_name} ${patient?.last_name ?? last_name}, born ${date_of_birth}`);
+  for (const caution of cautions) console.log(`Caution: ${caution.text}`); // always show what the report does not know
   for (const fill of fills) {
     const prescriber = prescribers.find((one) => one.no === fill.prescriber);
     console.log(`${fill.filled_on}  ${fill.drug} ${fill.strength}, ${fill.days_supply} days, ${prescriber.name}`);

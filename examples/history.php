@@ -48,6 +48,9 @@ echo $opened['outcome'], "\n";
 foreach ($opened['persons'] ?? [] as $person) { // choose one with history.person_chosen
     echo "{$person['no']}  {$person['first_name']} {$person['last_name']}, {$person['date_of_birth']}, {$person['town']}\n";
 }
+foreach ($opened['report']['cautions'] ?? [] as $caution) { // always show what the report does not know
+    echo "Caution: {$caution['text']}\n";
+}
 foreach ($opened['report']['fills'] ?? [] as $fill) {
     echo "{$fill['filled_on']}  {$fill['ndc']}  {$fill['quantity']} for {$fill['days_supply']} days\n";
 }
