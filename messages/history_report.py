@@ -187,7 +187,7 @@ class Indicator(Shown):
 
 
 class Assessment(Shown):
-    """What is known about one indicator, from the first day of the period until today.
+    """What is known about one indicator, in the period and no later than today.
 
     ``highest`` is the highest daily MME, the days of overlap, or the most prescribers within the window; ``pharmacies`` goes with
     the last. Unless ``is_complete``, they are lower bounds, and the report's ``cautions`` say why.
@@ -203,7 +203,8 @@ class Assessment(Shown):
 class Caution(Shown):
     """Say what the report does not know. ``text`` is for the reader, and ``fills`` are those that were not assessed.
 
-    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons`` or ``records_pending``. More may come.
+    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``, ``animal`` or
+    ``past_period``. More may come.
     """
 
     code: str

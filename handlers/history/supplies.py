@@ -13,7 +13,7 @@ from handlers.policy import Policy
 from handlers.reviews.patient_identity import KEY_DIGITS, PatientLookup, concerned_by
 from handlers.reviews.projection import record_in
 from handlers.reviews.refills import with_refills
-from handlers.reviews.supply import REACH_DAYS, Supply, supply_of
+from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_of
 from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
 from store.dispensing import drugs
@@ -82,7 +82,11 @@ async def dispensed_to(
         raise Refuse(
             "too_many_fills", f"There are more than {FILLS_MAX:,} fills. Ask for a shorter period.", field="period"
         )
-    newest_first, complete_to = read
+    records, complete_to = read
+    recent = plus(to_on.isoformat(), -reach)  # a short period needs the same chain of refills as a year does
+    newest_first = [
+        one for one in records if one[0].filled_on >= recent or may_count(one[0], first_day, policy.alert_window_days)
+    ]
     found = _with_drugs(newest_first, await _knowledge(tx, newest_first), today)
     return Dispensings(found[:count], complete_to, found[count:] if with_earlier else None)
 

@@ -10,7 +10,7 @@ from handlers.dispensing.originals import read_original
 from handlers.policy import Policy
 from handlers.reviews.clinical_alerts import alerts_of, switched_on
 from handlers.reviews.patient_identity import PatientLookup
-from handlers.reviews.supply import REACH_DAYS, Supply, supply_of
+from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_of
 from handlers.reviews.treatments import plus
 from store.contract import Transaction
 from store.dispensing.drugs import knowledge_of
@@ -18,12 +18,12 @@ from store.reviews import supplies, treatments
 from store.reviews.alerts import Crossing
 from store.reviews.treatments import Treatment, month_of
 
-_EDITION = "2"
+_SCHEDULES_EDITION, _ALERTS_EDITION = "2", "2"
 
 
 def rules_of(policy: Policy) -> str:
-    """Return the edition of the rules for alerts. If it changes, every patient is counted again."""
-    return _EDITION if any(switched_on(policy)) else ""
+    """Return the editions of the rules that a site uses. If one changes, every patient is counted again."""
+    return f"{_SCHEDULES_EDITION}.{_ALERTS_EDITION}" if any(switched_on(policy)) else _SCHEDULES_EDITION
 
 
 async def crossings_of(
@@ -35,13 +35,17 @@ async def crossings_of(
     """
     if not any(switched_on(policy)) or not since:
         return []
-    reach = max(REACH_DAYS, policy.alert_window_days + 1)
-    earliest = {patient: plus(day, -reach) if day else "" for patient, day in since.items()}
+    window, earliest = policy.alert_window_days, dict(since)
     for course in courses:
         if course.ends_on >= since[course.patient_id]:
             earliest[course.patient_id] = min(earliest[course.patient_id], course.began_on)
-    records = await treatments.records_since(tx, {key: month_of(day) for key, day in whose.by_key(earliest).items()})
-    owned = [(patient, one) for one in records if one.has_duty and (patient := whose.owner_of(one)) is not None]
+    reach = max(REACH_DAYS, window)
+    months = {key: month_of(day and plus(day, -reach)) for key, day in whose.by_key(earliest).items()}
+    owned = [
+        (patient, one)
+        for one in await treatments.records_since(tx, months)
+        if one.has_duty and (patient := whose.owner_of(one)) is not None and may_count(one, earliest[patient], window)
+    ]
     known = await knowledge_of(tx, {ndc for _, one in owned for ndc in one.products})
     texts = await supplies.originals(tx, [one.key for _, one in owned])
     by_patient: dict[str, list[Supply]] = defaultdict(list)

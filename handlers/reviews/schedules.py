@@ -24,6 +24,8 @@ async def with_schedules(tx: Transaction, records: Iterable[tuple[str, PatientRe
     """
     having_duty = [one for one in records if one[1].has_duty]
     products = {product: product.split() for product in {record.product_id for _, record in having_duty}}
+    if not products:
+        return []
     known = await drugs.knowledge_of(tx, {ndc for ndcs in products.values() for ndc in ndcs})
     if not known.monitored and await drugs.by_ndc(tx, ()) is None:
         return []

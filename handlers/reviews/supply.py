@@ -12,7 +12,7 @@ from typing import Final, Literal
 from handlers.dispensing.doses import Dose, daily_dose
 from handlers.dispensing.originals import Original, read_ingredients
 from handlers.dispensing.products import completed, is_identified
-from handlers.reviews.treatments import DAY
+from handlers.reviews.treatments import DAY, plus
 from messages.asap.values import canonical_quantity
 from store.dispensing.drugs import Drug, Knowledge
 from store.reviews.treatments import PatientRecord, RecordKey
@@ -112,6 +112,12 @@ def daily_mme(supply: Supply) -> Decimal | None:
     if supply.dose is not None:
         return supply.dose.mme
     return _dose(supply.drugs[0], supply.key[4], "", supply.days_supply).mme if supply.drugs else None
+
+
+def may_count(record: PatientRecord, day: str, window_days: int) -> bool:
+    """Tell whether a record may still count on a day, even if it was sold late and has waited. Only those need their text."""
+    days = record.days_supply
+    return plus(record.filled_on, max(SOLD_DAYS_MAX + days + days // 2, window_days)) >= day
 
 
 def supply_of(record: PatientRecord, text: str, fields: Original, known: Knowledge, today: date = date.max) -> Supply:

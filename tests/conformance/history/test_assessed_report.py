@@ -6,6 +6,7 @@ from datetime import date
 from store.dispensing import drugs
 from store.dispensing.drugs import Composition
 from tests.conformance.history.test_report import of, projected, report
+from tests.helpers.databases import rows
 from tests.helpers.records import BENZODIAZEPINE, NOW, UNKNOWN, bring, drug, know_drugs, record
 
 NALOXONE, ANTIBIOTIC = "99901000501", "99901009901"
@@ -76,3 +77,24 @@ async def test_a_period_in_the_past_says_nothing_about_today(store):
     found = await report(store, "examiner", to_on="2026-06-05")
     assert (found.summary.active_mme, found.summary.mme_is_complete, found.summary.overlap_days) == (None, False, 4)
     assert (found.indicators[0].last_day, codes(found)) == (date(2026, 6, 5), [("past_period", ())])
+
+
+async def test_the_schedule_of_an_unknown_drug_raises_a_duty_if_its_record_gives_it(store):
+    await know_drugs(store)
+    await bring(
+        store,
+        of(1, "1", product_id=UNKNOWN, details={"schedule": "02"}),
+        of(2, "2", product_id=UNKNOWN, patient={"first_name": "KIM"}),
+    )
+    await projected(store)
+    assert await rows(store, "SELECT written_on FROM missed_reviews") == [("2026-06-01",)]
+
+
+async def test_an_animal_has_no_mme(store):
+    await know_drugs(store)
+    await bring(store, of(1, "1", quantity="600", patient={"species": "02", "animal_name": "REX"}))
+    await projected(store)
+    ((rex,),) = await rows(store, "SELECT patient_key FROM patient_records")
+    found = await report(store, "treating", rex)
+    assert (found.fills[0].mme_per_day, found.summary.active_mme, found.indicators) == (None, None, None)
+    assert (results(found), codes(found)) == (["not_reached"], [("animal", ())])
