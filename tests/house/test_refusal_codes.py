@@ -18,6 +18,7 @@ SOURCES = {
 NOT_FOR_SENDERS = {
     "body_not_kept", "body_sealed", "replayed",  # an operator's replay is not possible
     "permanent", "recipient_refused",  # a mail server refuses an address
+    "unknown_drug", "unknown_dose", "similar_persons", "records_pending", "earlier_fills", "animal", "past_period",  # cautions
 }  # fmt: skip
 
 
