@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -11,6 +12,7 @@ from itertools import count
 from pathlib import Path
 
 import pytest
+import pytest_asyncio
 
 from handlers.policy import Policy
 from tests.clinical.clinic import Clinic
@@ -23,6 +25,7 @@ from workers.settings import load_settings
 pytest.register_assert_rewrite("tests.clinical.reading")
 
 _FDA = Path(__file__).with_name("fda")
+_NUMBERS = count(1)
 _POLICY = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True)
 
 
@@ -36,13 +39,18 @@ def shared_store(request, tmp_path_factory):
             where = stack.enter_context(fresh_database(request.getfixturevalue("postgres")))
         load = [Path(sys.executable).with_name("pmp"), "drugs", "load", _FDA / "product.txt", _FDA / "package.txt"]
         subprocess.run(load, env=os.environ | {"PMP_STORE": where}, cwd=folder, check=True)
-        yield where, count(1)
+        yield where
 
 
-@pytest.fixture
-async def clinic(shared_store, request):
-    where, numbers = shared_store
-    async with open_store(load_settings(store=where)) as store:
-        await use_patient_secret(store)
-        office = Office(store, replace(OFFICE, policy=_POLICY))
-        yield Clinic(office, request.node.originalname.removeprefix("test_"), next(numbers))
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def store(shared_store):
+    """Keep the store open for a file of stories: a new connection to PostgreSQL costs more than a story."""
+    async with open_store(load_settings(store=shared_store)) as opened:
+        yield opened
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def clinic(store, request):
+    await use_patient_secret(store)
+    office = Office(store, replace(OFFICE, policy=_POLICY))
+    return Clinic(office, re.sub(r"\W+", "_", request.node.name.removeprefix("test_")), next(_NUMBERS))
