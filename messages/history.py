@@ -16,7 +16,7 @@ Coordinate = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_-]{43}$")]
 RegistrantNumber = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9-]{5,20}$")]
 """A DEA number, an NPI, or the NCPDP number of a pharmacy."""
 
-Number = Annotated[int, Field(ge=1, le=10)]
+Number = Annotated[int, Field(ge=1, le=999)]
 """The number of a person in a list."""
 
 
@@ -183,7 +183,10 @@ class HistoryCopyRequested(Message):
 
 
 class HistoryReportReopened(Message):
-    """A user opens an earlier answer again, exactly as it was (rule 112)."""
+    """A user opens an earlier answer again, exactly as it was (rule 112).
+
+    A request has several reports if the user added similar persons. ``report_id`` selects one. Without it, the first is meant.
+    """
 
     about = "request_id"
     acted_by = person(requester="account_holders")
@@ -191,6 +194,7 @@ class HistoryReportReopened(Message):
     request_id: Reference
     requester: Reference
     reason: Prose
+    report_id: Reference | None = None
     answer_key: AnswerKey
 
 

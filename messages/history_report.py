@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 from pydantic import ConfigDict, Field
 
-from messages.history import Criteria, Period
+from messages.history import Animal, Criteria, Period
 from messages.message import Day, Moment, Part
 
 FORMAT = 1
@@ -338,7 +338,11 @@ class HistoryAnswer(Shown):
     text: str | None = None
     """What to do now, for a person."""
     persons: tuple[ListedPerson, ...] = ()
+    """The list to choose from. Beside a report without a ``patient``, it has the similar persons."""
     report: HistoryReport | None = None
+    criteria: Criteria | None = None
+    """With ``no-data``: what was searched for (rule 87)."""
+    animal: Animal | None = None
     requests: tuple[ListedRequest, ...] | None = None
     """A page of requests, newest first."""
     proposals: tuple[Proposal, ...] | None = None

@@ -12,7 +12,7 @@ from messages.message import Day, Email, Items, Message, Part, Prose, Reference,
 PatientKey = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}$")]
 """The key that the programme computes from the identifying facts."""
 PatientId = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}([0-9a-f]{8})?$")]
-"""A patient's id in answers: the key. If two persons share the key, eight digits made from the ZIP code follow."""
+"""A patient's id in answers: the key. If two persons share the key, eight digits follow."""
 
 ProposalNumber = Annotated[int, Field(ge=1)]
 """The number of a proposal in the list of ``patient.proposals_listed`` and ``pmp patients list``."""
@@ -75,7 +75,7 @@ class PatientSplit(FromAdministrator):
 class PatientToldApart(FromAdministrator):
     """An administrator found that two persons share one patient key.
 
-    From now on the ZIP code tells them apart.
+    From now on the ZIP code tells them apart, and within one the middle name and the identity number.
     """
 
     patient_id: PatientKey

@@ -35,6 +35,7 @@ if "TMPDIR" not in os.environ and MEMORY.is_dir() and shutil.disk_usage(MEMORY).
 for name, examples in (("short", 50), ("long", 2000)):
     settings.register_profile(name, max_examples=examples, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("short")
+use_secret("")  # Tests make keys when they are collected.
 
 
 @pytest.fixture(autouse=True)

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from handlers.context import Programme
+from handlers.patient_keys import use_secret
 from handlers.publishers import Publishers
-from handlers.reviews.patient_identity import use_secret
 from handlers.roles import load_roles
 from handlers.secrets import Vault
 from notifier.address import WARRANTY, Sender

@@ -45,12 +45,24 @@ async def answer(
     return await _keep(context, request_id, told.model_dump_json(exclude_none=True), record)
 
 
-async def answer_again(context: HandlerContext[Any], request: Request, *, is_unchanged: bool = False) -> Done:
-    """Answer as before, for a message that repeats a request. Only the ``message_id`` is new, unless ``is_unchanged``."""
+async def answer_again(
+    context: HandlerContext[Any], request: Request, *, is_unchanged: bool = False, report_id: str | None = None
+) -> Done:
+    """Answer as before, for a message that repeats a request. Only the ``message_id`` is new, unless ``is_unchanged``.
+
+    That is the request's first report or the one with ``report_id``. If it has no report, it is the last answer.
+    """
     copies = await requests.copies(context.tx, request.request_id)
     if not copies:
         raise Refuse("not_answered", "This request has no answer yet.", field="request_id")
-    written = open_copy(copies[-1], context.programme.report_keys)
+    for copy in copies:
+        written = open_copy(copy, context.programme.report_keys)
+        report = json.loads(written).get("report")
+        if report and report_id in (None, report["report_id"]):
+            break
+    else:
+        if report_id is not None:
+            raise Refuse("report_unknown", "This request has no report of this id.", field="report_id")
     if not is_unchanged:
         told = json.loads(written) | {"message_id": context.envelope.own_id}
         written = json.dumps(told, ensure_ascii=False, separators=(",", ":"))

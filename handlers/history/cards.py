@@ -13,8 +13,8 @@ from handlers.history.answers import public_key
 from handlers.history.permission import check_can_answer
 from handlers.history.sealing import seal
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.patient_keys import keyed_hash
 from handlers.registry import handles
-from handlers.reviews.patient_identity import keyed_hash
 from messages.card import CardChecked, CardRosterReceived
 from messages.history_report import HistoryAnswer
 from store.history import cards

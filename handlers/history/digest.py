@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
 from handlers.history.treating import Treating, untreated_patients
-from handlers.reviews.patient_identity import name_words
+from handlers.names import name_words
 from messages.history import Criteria
 from store.accounts import accounts
 from store.accounts.accounts import Account

@@ -8,17 +8,19 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Final
 
-from handlers.history.matching import evidence
+from handlers.history.clues import Form, Noticed, notice
+from handlers.history.matching import evidence, street_of
 from handlers.history.originals import read_original
 from handlers.history.search import persons_of
-from handlers.reviews.patient_identity import Person, patient_key, sound_of, sounds_of
+from handlers.names import sound_of, sounds_of
+from handlers.patient_keys import Person, patient_key
 from handlers.reviews.projection import identity_in
 from store.contract import Transaction
-from store.history import fills, identities
+from store.history import clues, fills, identities
 from store.history.identities import Identity
 from store.reviews import projection_progress, proposals
 
@@ -30,8 +32,6 @@ _RECORDS_MAX: Final = 1000
 _FILLS_MAX: Final = 5000
 _UNKNOWN_SOUND: Final = "-"
 
-Form = tuple[str, str]
-"""A patient key and a ZIP code. Together they name one person."""
 Pair = tuple[Form, Form]
 
 
@@ -43,6 +43,7 @@ class Comparison:
     upto: int
     found: Mapping[tuple[str, str], Set[str]]
     is_any_new: bool
+    noticed: Noticed = field(default_factory=Noticed)
 
 
 async def compare_new(tx: Transaction) -> Comparison:
@@ -61,17 +62,23 @@ async def compare_new(tx: Transaction) -> Comparison:
     upto = await projection_progress.page_end(tx, after=after, upto=read, most=_RECORDS_MAX) if read > after else after
     for pair, facts in (await _prescriptions(tx, after, upto)).items():
         found[pair] |= facts
+    noticed = await notice(tx, after, upto) if upto > after else Noticed()
+    for pair in noticed.pairs:
+        found[pair] |= {"same birth date", "same identity number"}
     person_of = await persons_of(tx, {form for pair in found for form in pair})
     by_person: dict[tuple[str, str], set[str]] = defaultdict(set)
     for (one_form, other_form), facts in found.items():
         by_person[person_of[one_form], person_of[other_form]] |= facts
-    return Comparison(compared, upto, by_person, bool(new) or upto > after)
+    return Comparison(compared, upto, by_person, bool(new) or upto > after, noticed)
 
 
 async def write_comparison(tx: Transaction, result: Comparison, *, now: datetime) -> None:
     """Store the proposals, and what was compared."""
     for (one, other), facts in sorted(result.found.items()):
         await proposals.propose(tx, one, other, facts, now=now)
+    for patient_id, facts in result.noticed.namesakes:
+        await proposals.propose(tx, patient_id, "", facts, now=now)
+    await clues.add(tx, result.noticed.clues)
     await identities.note_compared(tx, result.sounds)
     await proposals.pass_to(tx, result.upto)
 
@@ -120,12 +127,6 @@ async def _streets(tx: Transaction, keys: Iterable[str]) -> Mapping[Form, set[st
             street for street in [street_of(read_original(row["original"])("PAT12"))] if street
         }
     return streets
-
-
-def street_of(address: str) -> str:
-    """Return the house number and the first word of the street. Pharmacies write the rest in different ways: ``12 ELM``."""
-    words = address.upper().replace(".", " ").split()
-    return " ".join(words[:2]) if len(words) > 1 and words[0][0].isdigit() else ""
 
 
 async def _prescriptions(tx: Transaction, after: int, upto: int) -> Mapping[Pair, set[str]]:

@@ -11,7 +11,7 @@ from handlers.dispensing.doses import unit_of
 from handlers.history.indicators import rounded_mme
 from handlers.history.people import Written, identity_key
 from handlers.history.supplies import Dispensed
-from handlers.reviews.patient_identity import is_animal
+from handlers.reviews.namesakes import animal_in
 from handlers.reviews.supply import day_in, stated_schedules
 from messages.history_report import Class, Fill, Identity, Pharmacy, Prescriber
 
@@ -78,7 +78,7 @@ def fill_of(
 
 def is_for_animal(one: Dispensed) -> bool:
     """Tell whether a fill is an animal's. Its name says so too, because the species is optional."""
-    return is_animal(one.row["species"]) or bool(one.original("PAT23"))
+    return animal_in(one.row["species"], one.original) is not None
 
 
 def _names(one: Dispensed) -> tuple[str, str, str]:

@@ -9,7 +9,7 @@ from typing import Final
 from jellyfish import jaro_winkler_similarity
 from nicknames import NickNamer
 
-from handlers.reviews.patient_identity import name_words
+from handlers.names import name_words, surname
 from store.history.identities import Identity
 
 POINTS_MIN: Final = 17.5
@@ -38,7 +38,7 @@ class Names:
     @classmethod
     def written(cls, last_name: str, first_name: str) -> Names:
         """Return the names as someone wrote them."""
-        return cls(name_words(last_name), name_words(first_name))
+        return cls(name_words(surname(last_name)), name_words(first_name))
 
     @cached_property
     def both(self) -> tuple[str, ...]:
@@ -74,6 +74,19 @@ def points(wanted: Wanted, one: Identity) -> float:
     is_same_sex = wanted.gender == one.gender and wanted.gender in _KNOWN_SEXES
     birth_date = birth_date_points(wanted.born_on, one.born_on)
     return names + birth_date + _other_points(wanted.zip, wanted.gender, one) + is_same_sex
+
+
+def may_be_related(wanted: Wanted, one: Identity) -> bool:
+    """Tell whether a written form fits, or has the birth date and the ZIP code or one similar name."""
+    if wanted.born_on != one.born_on:
+        return points(wanted, one) >= POINTS_MIN
+    return wanted.zip == one.zip or max(_points_of_names(wanted.names, one)) > 0
+
+
+def street_of(address: str) -> str:
+    """Return the house number and the first word of the street. Pharmacies write the rest in different ways: ``12 ELM``."""
+    words = address.upper().replace(".", " ").split()
+    return " ".join(words[:2]) if len(words) > 1 and words[0][0].isdigit() else ""
 
 
 def _other_points(zip_code: str, gender: str, one: Identity) -> int:

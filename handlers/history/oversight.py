@@ -5,14 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
+from handlers.history.persons import owned_by
+from handlers.patient_keys import KEY_DIGITS, key_and_part
 from handlers.policy import Policy
-from handlers.reviews.patient_identity import KEY_DIGITS
 from messages.history_report import Access, PostedAlert
 from store.contract import Transaction, as_moment
 from store.history import releases
 from store.reviews import alerts, patients
 
 _ACCESS_MAX: Final = 2000
+_NO_PART: Final = "-"
+"""Behind a key, this selects only what names the key alone."""
 
 
 async def who_looked(
@@ -49,7 +52,11 @@ async def posted_alerts(tx: Transaction, people: Collection[str], policy: Policy
 
 async def _ids_of(tx: Transaction, people: Collection[str]) -> set[str]:
     """Return all ids that stand for these patients now."""
-    return {*people, *(one for ids in (await patients.keys_of(tx, people)).values() for one in ids)}
+    decided = {(await patients.resolve(tx, *key_and_part(one)))[1] for one in people}
+    merged = {one for ids in (await patients.keys_of(tx, decided)).values() for one in ids}
+    if not decided.issuperset(people):  # namesakes and animals have only a part of what their keys have
+        merged = {one + _NO_PART for one in merged}
+    return {*people, *merged, *(await owned_by(tx, people)).ids}
 
 
 def _is_one_of(patient_id: str, ids: Iterable[str]) -> bool:

@@ -8,20 +8,28 @@ from itertools import groupby
 
 from handlers.history.originals import Original
 from handlers.history.supplies import Dispensed
+from handlers.names import repaired
+from handlers.reviews.namesakes import animal_in, middle_words
 from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPatient, Similar
 from store.contract import Transaction
 from store.dispensing import dispensers, registrants
 from store.dispensing.registrants import written_address
 
-Written = tuple[str, str, str, str]
-"""One written form of a person: last name, first name, birth date and ZIP code."""
+Written = tuple[str, str, str, str, str, str | None]
+"""One written form of a patient: last name, first name, birth date, ZIP code, middle name, and the name of an animal."""
 
 
 def identity_key(one: Dispensed) -> Written:
     """Return the written form of the patient in a record. Case does not count."""
-    row = one.row
-    names = row["patient_last_name"].strip().upper(), row["patient_first_name"].strip().upper()
-    return *names, row["patient_born_on"], row["patient_zip"].strip()[:5]
+    row, animal = one.row, animal_in(one.row["species"], one.original)
+    names = repaired(row["patient_last_name"]).strip().upper(), repaired(row["patient_first_name"]).strip().upper()
+    more = _middle_name(one).upper(), animal and animal.upper()
+    return *names, row["patient_born_on"], row["patient_zip"].strip()[:5], *more
+
+
+def _middle_name(one: Dispensed) -> str:
+    written = one.original("PAT09")
+    return repaired(written) if middle_words(written) else ""
 
 
 def identities_of(found: Sequence[Dispensed]) -> dict[Written, Identity]:
@@ -38,6 +46,8 @@ def identities_of(found: Sequence[Dispensed]) -> dict[Written, Identity]:
             zip=form[3],
             first_fill_on=date.fromisoformat(min(days)),
             last_fill_on=date.fromisoformat(max(days)),
+            middle_name=form[4],
+            animal_name=form[5],
         )
         for number, (form, days) in enumerate(forms.items(), start=1)
     }
@@ -50,18 +60,19 @@ def reported_patient(
     row, value = newest.row, newest.original
     born_on = date.fromisoformat(row["patient_born_on"])
     return ReportedPatient(
-        last_name=row["patient_last_name"],
-        first_name=row["patient_first_name"],
-        middle_name=value("PAT09"),
+        last_name=repaired(row["patient_last_name"]),
+        first_name=repaired(row["patient_first_name"]),
+        middle_name=_middle_name(newest) or next((one.middle_name for one in identities if one.middle_name), ""),
         date_of_birth=born_on,
         age=today.year - born_on.year - ((today.month, today.day) < (born_on.month, born_on.day)),
         gender=row["patient_gender"],
-        street=written_address(value("PAT12"), value("PAT13")),
-        town=value("PAT14"),
+        street=repaired(written_address(value("PAT12"), value("PAT13"))),
+        town=repaired(value("PAT14")),
         state=value("PAT15"),
         zip=row["patient_zip"],
         identities=tuple(identities),
         similar=None if similar is None else tuple(similar),
+        animal_name=animal_in(row["species"], value),
     )
 
 

@@ -135,10 +135,13 @@ async def check_case(context: HandlerContext[Any], actor: Actor, sees: History, 
 def _check_person(context: HandlerContext[HistoryRequested] | HandlerContext[HistoryCopyRequested]) -> None:
     """Refuse a name or a birth date that nobody can have (rule 80)."""
     patient, today = context.message.patient, context.today
-    for name in ("last_name", "first_name"):
-        text = getattr(patient, name).strip().upper()
-        if text in PLACEHOLDERS or not any(letter.isalnum() for letter in text):
-            raise Refuse("no_name", "This is not the name of a person.", field=f"patient.{name}")
+    names = {name: getattr(patient, name).strip().upper() for name in ("last_name", "first_name")}
+    for name, text in names.items():
+        if not any(letter.isalnum() for letter in text):
+            told = "This is not the name of a person. For somebody with one name, give FNU as the first name."
+            raise Refuse("no_name", told, field=f"patient.{name}")
+    if PLACEHOLDERS.issuperset(names.values()):  # one alone may be a name, such as Na
+        raise Refuse("no_name", "This is not the name of a person.", field="patient.last_name")
     if not today.year - _AGE_MAX_YEARS <= patient.date_of_birth.year or patient.date_of_birth > today:
         raise Refuse(
             "not_a_birth_date", f"The date is in the future, or more than {_AGE_MAX_YEARS} years ago.",

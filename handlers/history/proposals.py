@@ -15,9 +15,10 @@ from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.people import identities_of, pharmacies_of, prescribers_of, reported_patient
 from handlers.history.supplies import Dispensed, dispensed_to
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.patient_keys import key_and_part, part_of
 from handlers.policy import Policy
 from handlers.registry import handles
-from handlers.reviews.patient_identity import part_of
+from handlers.reviews.namesakes import entries_in, namesakes
 from messages.history_report import Proposal, ProposedPerson
 from messages.patient import PatientMixReported, PatientProposalsListed
 from store.contract import Transaction
@@ -38,7 +39,8 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
         raise Refuse("request_unknown", "This user has no request of this id.", field="request_id")
     if not request.patient_ids:
         raise Refuse("no_report", "This request has no report.", field="request_id")
-    for patient_id in request.patient_ids:
+    for released in request.patient_ids:
+        _, patient_id = await patients.resolve(context.tx, *key_and_part(released))
         await proposals.propose(
             context.tx, patient_id, "", [f"two persons in one report: request {request.request_id}"], now=context.now,
             text=message.text or "",
@@ -67,7 +69,7 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         if one.state == "told_apart":  # each person has an own id now
             ids = {key + part_of(key, zip_code) for key, zip_code in await treatments.zips_of(tx, current)}
             people = [await _supplies(tx, ids, policy, now)]
-        people = _grouped(people[0], lambda fill: fill.record.zip[:5])  # this tells persons apart who share an id
+        people = _told_apart(people[0])
         keys = await patients.keys_of(tx, current)
         merges = {no for patient_id in current for key in keys[patient_id] for no in await proposals.merges_of(tx, key)}
     elif one.state == "merged":
@@ -84,6 +86,16 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         persons=tuple([await _person(tx, found, policy, now) for found in people if found]),
         merges=tuple(sorted(merges)),
     )
+
+
+def _told_apart(found: Sequence[Dispensed]) -> list[Sequence[Dispensed]]:
+    """Return the fills as ``patient.told_apart`` separates them: by ZIP code, then by middle name and identity number."""
+    people: list[Sequence[Dispensed]] = []
+    for some in _grouped(found, lambda fill: fill.record.zip[:5]):
+        for group in namesakes(entries_in(one.row for one in some)):
+            records = {one.record for one in group.entries}
+            people.append([one for one in some if one.record.key in records])
+    return people
 
 
 def _grouped(found: Sequence[Dispensed], by: Callable[[Dispensed], str]) -> list[Sequence[Dispensed]]:

@@ -52,7 +52,7 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
         await check_case(context, actor, sees, request.case_number)
     released = await releases.patients(context.tx, request.request_id)
     await note_release(context, request, released, message.requester, role.name, message.reason)
-    return await answer_again(context, request, is_unchanged=True)
+    return await answer_again(context, request, is_unchanged=True, report_id=message.report_id)
 
 
 async def _role_of(

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from handlers.context import HandlerContext
@@ -10,9 +11,10 @@ from handlers.history.answers import answer
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Done, Refuse
-from handlers.reviews.patient_identity import Person, key_and_part, patient_key
+from handlers.patient_keys import Person, key_and_part, patient_key
+from handlers.reviews.reviews import key_without_sex
 from messages.history import Criteria
-from messages.history_report import HistoryReport, ListedPerson, Similar
+from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, Similar
 from store.accounts import accounts
 from store.history import releases, requests
 from store.history.releases import Release
@@ -26,16 +28,34 @@ async def release(
     request: Request,
     patient_ids: Sequence[str],
     similar: Iterable[ListedPerson],
+    *,
+    born_on: Collection[str] = (),
+    listed: str = "",
 ) -> Done:
-    """Answer with the history of these persons. For prescribers it counts as a review (rules 85, 88, 105)."""
-    made_for = await report_request(context, asker, request, patient_ids, similar)
+    """Answer with the history of these persons. For prescribers it counts as a review (rules 85, 88, 105).
+
+    ``listed`` has all persons that the answers to this request have named, as it is stored.
+    """
+    similar = tuple(similar)
+    made_for = replace(await report_request(context, asker, request, patient_ids, similar), born_on=born_on)
+    if request.patient_ids:  # persons are added to an earlier report
+        made_for = replace(made_for, report_id=f"{made_for.report_id}-{len(patient_ids)}")
     try:
         report = await build_report(context.tx, made_for, context.policy, now=context.now)
     except Refuse as too_many:
-        await requests.settle(context.tx, request.request_id, "error", now=context.now)
+        if not request.patient_ids:
+            await requests.settle(context.tx, request.request_id, "error", now=context.now)
         return await answer(context, request.request_id, "error", text=too_many.text)
-    await count_review(context, asker, patient_ids)
-    return await send_report(context, asker, request, report, patient_ids)
+    await count_review(context, asker, patient_ids, also_key="" if similar else _key_without_sex(report.patient))
+    beside = similar if report.patient is None else ()
+    return await send_report(context, asker, request, report, patient_ids, listed=listed, similar=beside)
+
+
+def _key_without_sex(patient: ReportedPatient | None) -> str:
+    if patient is None or patient.animal_name is not None:
+        return ""
+    born_on = patient.date_of_birth.isoformat()
+    return key_without_sex(Person(patient.last_name, patient.first_name, born_on, patient.gender, patient.zip))
 
 
 async def report_request(
@@ -56,7 +76,7 @@ async def report_request(
         made_for=await _name_of(context, asker.actor.account_id),
         role=asker.actor.role.name,
         on_behalf_of=await _name_of(context, asker.on_behalf_of) if asker.on_behalf_of else None,
-        similar=tuple(Similar(**one.model_dump(exclude={"no", "is_exact"})) for one in similar),
+        similar=tuple(Similar(**one.model_dump(exclude={"is_exact"})) for one in similar),
     )
 
 
@@ -67,14 +87,19 @@ async def send_report(
     report: HistoryReport,
     patient_ids: Sequence[str],
     text: str | None = None,
+    *,
+    listed: str = "",
+    similar: tuple[ListedPerson, ...] = (),
 ) -> Done:
     """Store that the user got these patients' fills, and answer with the report (rules 104, 109)."""
     state = "collected" if asker.sees == "investigator" else "complete"
-    listed = patient_ids if request.criteria else ()  # a pharmacy may have thousands; the releases name them
-    await requests.settle(context.tx, request.request_id, state, patient_ids=listed, now=context.now)
+    named = patient_ids if request.criteria else ()  # a pharmacy may have thousands; the releases name them
+    await requests.settle(context.tx, request.request_id, state, persons=listed, patient_ids=named, now=context.now)
     await note_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
     record = request.subject or " ".join(patient_ids)
-    return await answer(context, request.request_id, "complete", record=record, report=report, text=text)
+    return await answer(
+        context, request.request_id, "complete", record=record, report=report, text=text, persons=similar
+    )
 
 
 async def note_release(
@@ -97,7 +122,9 @@ async def _name_of(context: HandlerContext[Any], account_id: str) -> str:
     return f"{account.first_name} {account.last_name}" if account else account_id
 
 
-async def count_review(context: HandlerContext[Any], asker: Asker, patient_ids: Iterable[str]) -> None:
+async def count_review(
+    context: HandlerContext[Any], asker: Asker, patient_ids: Iterable[str], *, also_key: str = ""
+) -> None:
     """Store that the prescriber, or a delegate for the prescriber, looked at these patients (rules 105, 106)."""
     numbers = await reviews.numbers_of(context.tx, asker.actor.acts_for)
     if asker.audience != "treating" or not list(numbers):
@@ -114,6 +141,7 @@ async def count_review(context: HandlerContext[Any], asker: Asker, patient_ids: 
             reviewed_on=context.today,
             reviewed_at=context.now,
             seq=context.seq,
+            also_key=also_key,
         )
 
 

@@ -60,6 +60,8 @@ class ReportRequest:
     role: str
     on_behalf_of: str | None = None
     similar: tuple[Similar, ...] = ()
+    born_on: Collection[str] = ()
+    """Birth dates of the people besides that of the criteria. The newest records are searched by them."""
 
 
 async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, *, now: datetime) -> HistoryReport:
@@ -114,7 +116,7 @@ async def _dispensed(tx: Transaction, request: ReportRequest, policy: Policy, to
     read = await dispensed_to(
         tx,
         request.people,
-        born_on={request.criteria.date_of_birth.isoformat()} if request.criteria else (),
+        born_on={request.criteria.date_of_birth.isoformat(), *request.born_on} if request.criteria else (),
         from_on=request.period.from_on,
         to_on=request.period.to_on,
         policy=policy,

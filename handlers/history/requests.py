@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Final
@@ -12,22 +12,29 @@ from handlers.context import HandlerContext
 from handlers.history.answers import answer, answer_again, public_key, sealed_answer
 from handlers.history.permission import Asker, check_case, check_may_ask, check_may_copy, reader_of
 from handlers.history.release import count_review, keys_without_fills, release
-from handlers.history.search import LISTED_MAX, find_persons
+from handlers.history.search import LISTED_MAX, Match, Search
 from handlers.outcomes import Done, Refuse
+from handlers.patient_keys import key_and_part
 from handlers.registry import handles
 from handlers.reviews.reviews import note_refusal
-from messages.history import Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
+from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
 from messages.history_report import AnswerOutcome, ListedPerson
 from store.history import fills, requests
 from store.history.requests import Request
-from store.reviews import proposals
+from store.reviews import patients, proposals
 
 _ADVICE: Final = {
     "no-data": "No fills were found for this person. Another spelling of the name may find the patient.",
     "error": "Many new records are being read, and this person may be among them. Ask again in a few minutes.",
     "choose": "Choose the persons whom you mean. You may choose several.",
+    "no-animal": "No fills were found for this animal. Only animals were searched. Try the owner's names and birth date.",
+    "pending": "Choose the persons whom you mean. New records are still being read, so somebody may be missing from the list.",
     "many": "These are the ten most similar persons. Add a ZIP code to find the right one.",
 }
+_SEE_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
+
+Listed = Mapping[str, ListedPerson]
+"""Persons whom the user may choose, by patient id."""
 
 
 @handles(HistoryRequested, private_answer=sealed_answer)
@@ -39,7 +46,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
         asker = await check_may_ask(context)
         new = replace(
             new_request(context, asker), case_number=message.case_number or "", reason=message.reason or "",
-            criteria=_written(message.patient),
+            criteria=_written(message.patient), animal=_written(message.animal) if message.animal else "",
         )  # fmt: skip
         known = await find_known(context, new)
     except Refuse as refusal:
@@ -67,55 +74,110 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
 
 
 async def respond(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
-    """Search for the person of a request, and answer (rules 82, 83, 87)."""
-    criteria = Criteria.model_validate_json(request.criteria)
+    """Search for the patient of a request, and answer (rules 82, 83, 87)."""
+    criteria, animal = Criteria.model_validate_json(request.criteria), _animal_of(request, asker)
     is_complete = await fills.is_complete(context.tx)  # the projection may catch up during the search
-    found = await find_persons(context.tx, criteria, is_animal=asker.sees == "animals")
+    search = Search(context.tx)
+    found = await (search.persons(criteria) if animal is None else search.animals(criteria, animal))
+    await _propose_namesakes(context, search, found)
     exact = [one for one in found if one.is_exact]
-    if len(exact) == 1:
-        similar = [one.shown(1) for one in found if not one.is_exact]
-        return await release(context, asker, request, [exact[0].patient_id], similar)
-    listed = [(one.patient_id, one.shown(no)) for no, one in enumerate(found[:LISTED_MAX], start=1)]
+    if len(exact) == 1 or (asker.sees != "investigator" and search.is_one_person(exact)):
+        others = {one.patient_id: one.shown(0) for one in found if not one.is_exact}
+        return await _release(context, asker, request, search, [one.patient_id for one in exact], others)
+    if animal is None and not exact:  # the first name may be that of an animal
+        named = await search.animals(criteria, Animal(name=criteria.first_name))
+        found = [*(replace(one, is_exact=False) for one in named if one.is_exact), *found]
+    listed = {one.patient_id: one.shown(no) for no, one in enumerate(found[:LISTED_MAX], start=1)}
     outcome: AnswerOutcome = "choose" if listed else "no-data"
     if not listed and not is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
     await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
     if outcome == "no-data":
-        await count_review(context, asker, keys_without_fills(criteria))
-    text = _ADVICE["many" if len(found) > LISTED_MAX else outcome]
-    return await answer(context, request.request_id, outcome, text=text, persons=tuple(one for _, one in listed))
+        await count_review(context, asker, keys_without_fills(criteria) if animal is None else ())
+        text = _ADVICE["no-data" if animal is None else "no-animal"]
+        return await answer(context, request.request_id, outcome, text=text, criteria=criteria, animal=animal)
+    text = _ADVICE["pending" if listed and not is_complete else "many" if len(found) > LISTED_MAX else outcome]
+    return await answer(context, request.request_id, outcome, text=text, persons=tuple(listed.values()))
+
+
+def _animal_of(request: Request, asker: Asker) -> Animal | None:
+    """Return the animal that a request asks for. A veterinarian always asks for one."""
+    if request.animal:
+        return Animal.model_validate_json(request.animal)
+    return Animal() if asker.sees == "animals" else None
+
+
+async def _propose_namesakes(context: HandlerContext[Any], search: Search, found: Iterable[Match]) -> None:
+    """Tell the administrators about records that contradict each other (rule 82)."""
+    known = [search.known[one.patient_id] for one in found]
+    for patient_id, evidence in sorted({one.decided_id: one.evidence for one in known if one.evidence}.items()):
+        await proposals.propose(context.tx, patient_id, "", evidence, now=context.now)
+
+
+async def _release(
+    context: HandlerContext[Any], asker: Asker, request: Request, search: Search, people: Sequence[str], others: Listed
+) -> Done:
+    """Answer with a report, which names those who may be the same patient, and the ``others`` who fit the criteria (rule 85).
+
+    Within a request, a number always means the same person.
+    """
+    listed, similar = dict(_listed(request)), {}
+    born_on = {listed[one].date_of_birth.isoformat() for one in people if one in listed} | _birth_dates(request)
+    if asker.audience in _SEE_SIMILAR:
+        similar = {one.patient_id: one.shown(0) for one in await search.beside(people, born_on)}
+        if not any(search.known[one].is_animal for one in people if one in search.known):  # another pet is not similar
+            similar |= {patient_id: one for patient_id, one in others.items() if one.animal_name is None}
+    shown = [
+        listed.setdefault(patient_id, one.model_copy(update={"no": len(listed) + 1}))
+        for patient_id, one in [*similar.items()][:LISTED_MAX]
+    ]
+    return await release(context, asker, request, people, shown, born_on=born_on, listed=_list_text(listed))
 
 
 @handles(HistoryPersonChosen, private_answer=sealed_answer)
 async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
-    """Return the report of the persons that the user chose from the list (rules 83, 84)."""
+    """Return the report of the persons that the user chose from a list, or adds to a report (rules 83–85)."""
     message = context.message
     public_key(message.answer_key)
     request = await own_request(context)
     actor, sees = await reader_of(context, message.requester, request.on_behalf_of or None)
     await check_case(context, actor, sees, request.case_number)
-    minutes = context.policy.history_choice_minutes
-    listed_at = request.answered_at or request.asked_at
-    if request.state != "choose" or context.now - listed_at > timedelta(minutes=minutes):
-        raise Refuse(
-            "list_expired", f"A list is valid for one choice and {minutes} minutes. Ask again.", field="request_id"
-        )
-    listed = [
-        (patient_id, ListedPerson.model_validate_json(person)) for patient_id, person in json.loads(request.persons)
-    ]
-    chosen = [patient_id for patient_id, person in listed if person.no in message.persons]
-    if len(chosen) != len(set(message.persons)):
-        raise Refuse("not_listed", "The list has no person with this number.", field="persons")
+    listed = _listed(request)
+    chosen = _chosen(context, request, listed)
     if sees == "investigator" and len(chosen) > 1:  # the approval was for one patient (rule 97)
         raise Refuse("one_person_only", "Choose one person. An approval is for one patient.", field="persons")
-    for other in chosen[1:]:  # the user takes them for one person (rule 117)
-        await proposals.propose(
-            context.tx, chosen[0], other, [f"chosen as one patient: by {message.requester}"], now=context.now
-        )
+    people = [*request.patient_ids, *chosen]
+    if all(listed[one].animal_name is None for one in chosen):  # the user takes them for one person (rule 117)
+        first, *rest = [(await patients.resolve(context.tx, *key_and_part(one)))[1] for one in people]
+        for other in rest:
+            evidence = [f"chosen as one patient: by {message.requester}"]
+            await proposals.propose(context.tx, first, other, evidence, now=context.now)
     sees_now = "patient" if request.audience == "patient" else sees
     asker = Asker(actor, sees_now, Period(from_on=request.from_on, to_on=request.to_on))
-    others = [one for patient_id, one in listed if patient_id not in chosen]
-    return await release(context, asker, request, chosen, others)
+    others = {patient_id: one for patient_id, one in listed.items() if patient_id not in people}
+    return await _release(context, asker, request, Search(context.tx), people, others)
+
+
+def _chosen(context: HandlerContext[HistoryPersonChosen], request: Request, listed: Listed) -> list[str]:
+    """Return the ids of the chosen persons who are not in the report yet."""
+    numbers, minutes = set(context.message.persons), context.policy.history_choice_minutes
+    chosen = [patient_id for patient_id, person in listed.items() if person.no in numbers]
+    new = [one for one in chosen if one not in request.patient_ids]
+    is_open = request.state == "choose" or (request.state == "complete" and request.audience in _SEE_SIMILAR)
+    is_old = context.now - (request.answered_at or request.asked_at) > timedelta(minutes=minutes)
+    if not is_open or is_old or not listed or (chosen and not new):
+        text = f"A list is valid for {minutes} minutes, and each person can be chosen once. Ask again."
+        raise Refuse("list_expired", text, field="request_id")
+    if len(chosen) != len(numbers):
+        raise Refuse("not_listed", "The list has no person with this number.", field="persons")
+    if len({listed[one].animal_name is None for one in (*request.patient_ids, *new) if one in listed}) > 1:
+        raise Refuse("person_and_animal", "A report is for persons or for animals. Choose one kind.", field="persons")
+    return new
+
+
+def _birth_dates(request: Request) -> set[str]:
+    """Return the birth dates that the user typed."""
+    return {json.loads(one).get("date_of_birth", "") for one in (request.criteria, request.animal) if one} - {""}
 
 
 async def own_request(context: HandlerContext[Any]) -> Request:
@@ -155,9 +217,13 @@ def new_request(context: HandlerContext[Any], asker: Asker) -> Request:
     )
 
 
-def _written(patient: Criteria) -> str:
+def _written(patient: Criteria | Animal) -> str:
     return patient.model_dump_json(exclude_none=True)
 
 
-def _list_text(listed: Sequence[tuple[str, ListedPerson]]) -> str:
-    return json.dumps([(patient_id, person.model_dump_json()) for patient_id, person in listed])
+def _listed(request: Request) -> Listed:
+    return {patient_id: ListedPerson.model_validate_json(person) for patient_id, person in json.loads(request.persons)}
+
+
+def _list_text(listed: Listed) -> str:
+    return json.dumps([(patient_id, person.model_dump_json()) for patient_id, person in listed.items()])

@@ -1,39 +1,64 @@
-"""Find the persons whom a user may mean (rules 82–87). A search creates nobody and merges nobody."""
+"""Find the patients whom a user may mean, and those who may be the same (rules 82–87).
+
+A search creates nobody and merges nobody.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
 
-from handlers.history.matching import POINTS_MIN, Names, Wanted, is_exact, points
-from handlers.history.originals import read_original
-from handlers.reviews.patient_identity import name_words, part_of, sounds_of
+from handlers.history.clues import clues_of
+from handlers.history.matching import (
+    POINTS_MIN,
+    Names,
+    Wanted,
+    is_exact,
+    is_similar_name,
+    may_be_related,
+    points,
+    street_of,
+)
+from handlers.history.persons import Known, entries_of, known_under
+from handlers.names import repaired, sounds_of
+from handlers.patient_keys import KEY_DIGITS, part_of, short_zip
+from handlers.reviews.namesakes import (
+    Entry,
+    animal_in,
+    entry_in,
+    evidence_of_namesakes,
+    is_other_middle_name,
+    middle_words,
+)
 from handlers.reviews.projection import identity_in
-from messages.history import Criteria
+from messages.history import Animal, Criteria
 from messages.history_report import ListedPerson
 from store.contract import Row, Transaction
-from store.history import fills, identities
+from store.history import clues, fills, identities
 from store.history.identities import Identity
-from store.reviews import patients
+from store.reviews import patients, proposals
 
 LISTED_MAX: Final = 10
-_FIRST_DAY, _LAST_DAY = date(1, 1, 1), date(9999, 12, 31)
+_KEYS_MAX: Final = 2 * LISTED_MAX
+"""The records of so many keys are read at once, the most similar first."""
 
 
 @dataclass(frozen=True, slots=True)
 class Match:
-    """A person who may be meant, with the written form that fits best, and the town of the newest fill."""
+    """A patient who may be meant, with the written form that fits best, and the town of the newest fill."""
 
     patient_id: str
     identity: Identity
     points: float
     is_exact: bool
     town: str = ""
+    middle_name: str = ""
+    animal_name: str | None = None
 
     def shown(self, no: int) -> ListedPerson:
-        """Return what the user sees of this person."""
+        """Return what the user sees of this patient."""
         one = self.identity
         return ListedPerson(
             no=no,
@@ -43,46 +68,198 @@ class Match:
             gender=one.gender,
             town=self.town,
             is_exact=self.is_exact,
+            middle_name=self.middle_name,
+            animal_name=self.animal_name,
         )
 
 
+@dataclass(slots=True)
+class Search:
+    """One search. It reads the candidates of a birth date and the records of a key only once."""
+
+    tx: Transaction
+    known: dict[str, Known] = field(default_factory=dict)
+    """The patients whose records were read, by id."""
+    _keys: set[str] = field(default_factory=set)
+    _unread: dict[str, Sequence[Row]] = field(default_factory=dict)
+    _forms: dict[tuple[str, bool], set[Identity]] = field(default_factory=dict)
+
+    async def persons(self, criteria: Criteria) -> list[Match]:
+        """Return the persons who fit, the exact ones first, then the most similar."""
+        wanted = _wanted(criteria)
+        forms = await self._candidates(criteria.last_name, criteria.first_name, wanted.born_on, wanted.zip)
+        scored = [(is_exact(wanted, one), points(wanted, one), one) for one in forms]
+        await self._read(one.patient_key for exact, score, one in _best(scored) if exact or score >= POINTS_MIN)
+        middle, found = middle_words(criteria.middle_name or ""), []
+        for one in self.known.values():
+            written = _forms_of(one.entries)
+            exact, score, form = max((is_exact(wanted, form), points(wanted, form), form) for form in written)
+            if not one.is_animal and (exact or score >= POINTS_MIN):
+                had_zip = not wanted.zip or any(wanted.zip == form.zip for form in written)
+                found.append(_match(one, form, score, is_exact=exact and had_zip and _may_have(middle, one)))
+        return _in_order(found)
+
+    async def animals(self, owner: Criteria, animal: Animal) -> list[Match]:
+        """Return the animals that fit. A record has the first name and the birth date of the owner or of the animal.
+
+        The sex and the ZIP code exclude none.
+        """
+        days = {day.isoformat() for day in (owner.date_of_birth, animal.date_of_birth) if day}
+        asked = [(name, day) for name in filter(None, (owner.first_name, animal.name)) for day in sorted(days)]
+        wanted = [Wanted(Names.written(owner.last_name, name), day) for name, day in asked]
+        forms = {one for name, day in asked for one in await self._candidates(owner.last_name, name, day, animals=True)}
+        scored = [(False, max(points(one, form) for one in wanted), form) for form in forms]
+        await self._read(one.patient_key for _, score, one in _best(scored) if score >= POINTS_MIN)
+        found = []
+        for one in (one for one in self.known.values() if one.is_animal):
+            name = one.entries[0].traits.animal
+            exact, score, form = max(
+                (is_exact(each, written), points(each, written), form)
+                for form in _forms_of(one.entries)
+                for written in (form, form._replace(first_name=name or form.first_name))
+                for each in wanted
+            )
+            is_named = not animal.name or middle_words(animal.name) == middle_words(name or form.first_name)
+            if exact or score >= POINTS_MIN:
+                found.append(_match(one, form, score, is_exact=exact and is_named))
+        return _in_order(found)
+
+    async def beside(self, people: Collection[str], born_on: Iterable[str] = ()) -> list[Match]:
+        """Return who may be one of these patients under another id, judged by their own records (rule 85)."""
+        await self._read_unread(born_on)
+        await self._read(one[:KEY_DIGITS] for one in people)
+        own = entries_of(people, [*self.known.values()])
+        forms, records, marks = _forms_of(own), {one.record for one in own}, _marks(own)
+        are_animals = any(one.traits.animal is not None for one in own)
+        decided = {one.decided_id for one in self.known.values() if one.entries[0].record in records}
+        proposed = await proposals.proposed_with(self.tx, decided)
+        await self._read(one[:KEY_DIGITS] for one in proposed)
+        await self._read_related(forms, marks, animals=are_animals)
+        wanted = [Wanted(Names.written(one.last_name, one.first_name), one.born_on, "", one.zip) for one in forms]
+        keys, found = {one.key for one in own}, []
+        for one in self.known.values():
+            if one.is_animal != are_animals or one.entries[0].record in records or not wanted:
+                continue
+            score, form = max((points(each, form), form) for form in _forms_of(one.entries) for each in wanted)
+            if one.is_animal:
+                is_linked = score >= POINTS_MIN and any(_may_be_one_animal(one.entries[0], other) for other in own)
+            else:
+                is_linked = one.decided_id in proposed or form.patient_key in keys or bool(marks & _marks(one.entries))
+            if is_linked or (score >= POINTS_MIN and not one.is_animal):
+                found.append((is_linked, score, _match(one, form, score, is_exact=False)))
+        return [match for *_, match in sorted(found, key=lambda one: one[:2], reverse=True)]
+
+    def is_one_person(self, found: Sequence[Match]) -> bool:
+        """Tell whether two exact matches differ only in that the records of one lack the sex.
+
+        They also have a ZIP code in common, and a street, a phone number or an identity number.
+        """
+        if len(found) != 2 or sum(one.identity.gender in ("F", "M") for one in found) != 1:
+            return False
+        one, other = (self.known[match.patient_id] for match in found)
+        return (
+            all(len(each.patient_id) == KEY_DIGITS and not each.is_animal for each in (one, other))
+            and not evidence_of_namesakes([*one.entries, *other.entries])
+            and bool({entry.zip for entry in one.entries} & {entry.zip for entry in other.entries})
+            and bool(_marks(one.entries) & _marks(other.entries))
+        )
+
+    async def _candidates(
+        self, last_name: str, first_name: str, born_on: str, zip_code: str = "", *, animals: bool = False
+    ) -> set[Identity]:
+        """Return the written forms with this birth date or this sound, also those in the newest records."""
+        await self._read_unread([born_on])  # first, because the projection may move on
+        found = await identities.candidates(
+            self.tx, born_on=born_on, sounds=sounds_of(last_name, first_name), zip_code=zip_code, is_animal=animals
+        )
+        new = (one for one in map(identity_in, self._unread[born_on]) if one.is_animal == animals)
+        self._forms[born_on, animals] = {*found, *new}
+        return self._forms[born_on, animals]
+
+    async def _read_unread(self, days: Iterable[str]) -> None:
+        for day in sorted(set(days) - self._unread.keys()):
+            self._unread[day] = (await fills.unread(self.tx, [day], from_on=date.min, to_on=date.max)).rows
+
+    async def _read(self, keys: Iterable[str]) -> None:
+        if new := [key for key in dict.fromkeys(keys) if key not in self._keys][:_KEYS_MAX]:
+            self._keys.update(new)
+            unread = [row for rows in self._unread.values() for row in rows]
+            self.known |= {one.patient_id: one for one in await known_under(self.tx, new, unread)}
+
+    async def _read_related(self, forms: Collection[Identity], marks: set[str], *, animals: bool) -> None:
+        """Read the records of those with the same birth date who have a clue, a name or the ZIP code in common."""
+        scored = []
+        for one in forms:
+            if (one.born_on, animals) not in self._forms:
+                await self._candidates(one.last_name, one.first_name, one.born_on, one.zip, animals=animals)
+            wanted = Wanted(Names.written(one.last_name, one.first_name), one.born_on, "", one.zip)
+            others = (other for other in self._forms[one.born_on, animals] if other.patient_key not in self._keys)
+            scored += [(False, points(wanted, other), other) for other in others if may_be_related(wanted, other)]
+        own_clues = {mark for mark in marks if " " not in mark}
+        holders = [one.holder for one in await clues.holders(self.tx, own_clues)] if own_clues else []
+        new = (entry_in(row) for rows in self._unread.values() for row in rows) if own_clues else ()
+        holders += [one.key for one in new if own_clues & clues_of(one)]
+        await self._read([*holders, *(one.patient_key for *_, one in _best(scored))])
+
+
 async def find_persons(tx: Transaction, criteria: Criteria, *, is_animal: bool = False) -> list[Match]:
-    """Return the persons who fit, the exact ones first, then the most similar."""
-    wanted = Wanted(
-        Names.written(criteria.last_name, criteria.first_name),
-        criteria.date_of_birth.isoformat(),
-        criteria.gender or "",
-        (criteria.zip or "")[:5],
-    )
-    unread = (await fills.unread(tx, [wanted.born_on], from_on=_FIRST_DAY, to_on=_LAST_DAY)).rows
-    found = await identities.candidates(
-        tx,
-        born_on=wanted.born_on,
-        sounds=sounds_of(criteria.last_name, criteria.first_name),
-        zip_code=wanted.zip,
-        is_animal=is_animal,
-    )
-    new = [one for one in map(identity_in, unread) if one.is_animal == is_animal]
-    scored = [(points(wanted, one), is_exact(wanted, one), one) for one in {*found, *new}]
-    near = [one for one in scored if one[0] >= POINTS_MIN or one[1]]
-    person_of = await persons_of(tx, {(one.patient_key, one.zip) for _, _, one in near})
-    best: dict[str, Match] = {}
-    zips: dict[str, set[str]] = {}
-    for score, exact, one in sorted(near, key=lambda one: (one[1], one[0]), reverse=True):
-        patient_id = person_of[one.patient_key, one.zip]
-        best.setdefault(patient_id, Match(patient_id, one, score, exact))
-        zips.setdefault(patient_id, set()).add(one.zip)
-    listed = [
-        Match(one.patient_id, one.identity, one.points, one.is_exact and _had(wanted.zip, zips[one.patient_id]))
-        for one in best.values()
-    ]
-    newest = await _newest_rows(tx, listed[: LISTED_MAX * 2], unread)
-    described = [_described(one, newest[one.patient_id], criteria) for one in listed if one.patient_id in newest]
-    return sorted(described, key=lambda one: (one.is_exact, one.points), reverse=True)
+    """Return the patients who fit, the exact ones first, then the most similar."""
+    return await (Search(tx).animals(criteria, Animal()) if is_animal else Search(tx).persons(criteria))
 
 
-def _had(zip_code: str, zips: Iterable[str]) -> bool:
-    return not zip_code or zip_code in zips
+def _wanted(criteria: Criteria) -> Wanted:
+    names = Names.written(criteria.last_name, criteria.first_name)
+    return Wanted(names, criteria.date_of_birth.isoformat(), criteria.gender or "", short_zip(criteria.zip or ""))
+
+
+def _best(scored: Iterable[tuple[bool, float, Identity]]) -> list[tuple[bool, float, Identity]]:
+    return sorted(scored, reverse=True)
+
+
+def _in_order(found: Iterable[Match]) -> list[Match]:
+    return sorted(found, key=lambda one: (not one.is_exact, -one.points, one.middle_name, one.animal_name or ""))
+
+
+def _forms_of(entries: Iterable[Entry]) -> set[Identity]:
+    return {identity_in(one.row, one.key) for one in {tuple(one.row[6:12]): one for one in entries}.values()}
+
+
+def _may_have(middle: Sequence[str], one: Known) -> bool:
+    """Tell whether the records are surely those of one person, and this may be that person's middle name."""
+    written = {entry.traits.middle for entry in one.entries} - {()}
+    full = {words for words in written if any(len(word) > 1 for word in words)} or written
+    return not one.is_unclear and (not full or not all(is_other_middle_name(middle, words) for words in full))
+
+
+def _marks(entries: Iterable[Entry]) -> set[str]:
+    """Return what two records of one person may have in common besides the names: clues, and the street with the birth date."""
+    written = {(*one[1:4], one.original("PAT12"), one.original("PAT17")): one for one in entries}
+    marks = set()
+    for (_, zip_code, _, address, _), one in written.items():
+        marks |= clues_of(one)
+        if street := street_of(address):
+            marks.add(f"{one.row['patient_born_on']} {zip_code[:3]} {street}")
+    return marks
+
+
+def _may_be_one_animal(one: Entry, other: Entry) -> bool:
+    """Tell whether two animals of similar owners have a similar name, or one has none."""
+    names = one.traits.animal or "", other.traits.animal or ""
+    return not all(names) or is_similar_name(*names)
+
+
+def _match(one: Known, form: Identity, score: float, *, is_exact: bool) -> Match:
+    newest = one.entries[-1]
+    middle = max(reversed(one.entries), key=lambda entry: len("".join(entry.traits.middle)))
+    return Match(
+        one.patient_id,
+        form,
+        score,
+        is_exact,
+        repaired(newest.original("PAT14")),
+        repaired(middle.original("PAT09")).upper() if middle.traits.middle else "",
+        animal_in(newest.row["species"], newest.original),
+    )
 
 
 async def persons_of(tx: Transaction, forms: Iterable[tuple[str, str]]) -> Mapping[tuple[str, str], str]:
@@ -95,22 +272,3 @@ async def persons_of(tx: Transaction, forms: Iterable[tuple[str, str]]) -> Mappi
             one = key + part_of(key, zip_code) if apart.get(key) else key
             ids[key, zip_code] = await patients.patient_of(tx, one)
     return ids
-
-
-async def _newest_rows(tx: Transaction, found: Sequence[Match], unread: Sequence[Row]) -> Mapping[str, Row]:
-    """Return the newest fill of each person. A written form without fills belongs to nobody any more."""
-    if not found:
-        return {}
-    keys = {one.identity.patient_key for one in found}
-    known = await fills.newest(tx, keys)
-    oldest_first = sorted((*known, *unread), key=lambda row: str(row["filled_on"]))
-    forms = [(one.patient_key, one.zip) for one in map(identity_in, oldest_first)]
-    person_of = await persons_of(tx, forms)
-    return {person_of[form]: row for form, row in zip(forms, oldest_first, strict=True)}
-
-
-def _described(one: Match, newest: Row, criteria: Criteria) -> Match:
-    original = read_original(newest["original"])
-    middle, asked = original("PAT09"), criteria.middle_name or ""
-    is_other = bool(middle and asked) and name_words(middle)[0][:1] != name_words(asked)[0][:1]
-    return Match(one.patient_id, one.identity, one.points, one.is_exact and not is_other, original("PAT14"))

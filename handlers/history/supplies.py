@@ -8,9 +8,9 @@ from datetime import date, datetime
 from typing import Final
 
 from handlers.dispensing.originals import Original, read_original
+from handlers.history.persons import owned_by
 from handlers.outcomes import Refuse
 from handlers.policy import Policy
-from handlers.reviews.patient_identity import KEY_DIGITS, PatientLookup, concerned_by
 from handlers.reviews.projection import record_in
 from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_of
@@ -19,7 +19,6 @@ from store.contract import Row, Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug, Knowledge
 from store.history import fills
-from store.reviews import patients
 from store.reviews.treatments import PatientRecord
 
 FILLS_MAX: Final = 2000
@@ -95,8 +94,8 @@ async def _read(
     tx: Transaction, people: Collection[str], born_on: Collection[str], from_on: date, to_on: date
 ) -> tuple[Sequence[Read], datetime | None] | None:
     """Return the records, newest first, and until when they are complete; None if there are too many."""
-    whose = await _whose(tx, people)
-    keys = whose.by_key(dict.fromkeys(people, ""))
+    owned = await owned_by(tx, people, born_on)
+    keys = owned.keys
     unread = await fills.unread(tx, born_on, from_on=from_on, to_on=to_on)
     known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
     if len(known) > _ROWS_MAX:
@@ -104,7 +103,7 @@ async def _read(
     if others := {row["patient_born_on"] for row in known or await fills.newest(tx, keys)}.difference(born_on):
         return await _read(tx, people, others.union(born_on), from_on, to_on)
     records = [(record_in(row), row) for row in (*known, *unread.rows)]
-    found = {record.key: (record, row) for record, row in records if whose.owner_of(record) in people}
+    found = {record.key: (record, row) for record, row in records if owned.has(record)}
     return sorted(found.values(), key=lambda one: (one[0].filled_on, one[0].key), reverse=True), unread.complete_to
 
 
@@ -127,14 +126,6 @@ async def dispensed_by(
 def shown_to(found: Iterable[Dispensed], *, is_administrator: bool) -> list[Dispensed]:
     """Leave out what is collected, but shown to administrators only (rule 88)."""
     return [one for one in found if is_administrator or not one.supply.is_hidden]
-
-
-async def _whose(tx: Transaction, people: Collection[str]) -> PatientLookup:
-    """Return whose records are whose. Most people were never merged with others or told apart from them."""
-    keys = {one[:KEY_DIGITS] for one in people}
-    if any(one not in keys for one in people) or await patients.merged_or_told_apart(tx, keys):
-        return await concerned_by(tx, keys)
-    return PatientLookup.each_alone(keys)
 
 
 async def _knowledge(tx: Transaction, found: Iterable[Read]) -> Knowledge:

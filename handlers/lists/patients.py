@@ -8,10 +8,11 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.history.permission import are_own
+from handlers.history.persons import owned_by
 from handlers.lists import owners
 from handlers.lists.reading import newest_first, oldest_first, shown
-from handlers.reviews.patient_identity import key_and_part, part_of
-from handlers.reviews.projection import identity_in
+from handlers.names import repaired
+from handlers.reviews.projection import record_in
 from handlers.reviews.reviews import actor_of
 from messages.list import DueReview, ListedPatient, PostedAlert, RaisedAlert
 from store.contract import Row
@@ -57,20 +58,18 @@ async def _patient(context: AnyContext, patient_id: str, from_on: date, to_on: d
 
     A prescriber needs a fill with their own name, because anybody can write a public number on a form.
     """
-    ids = {*(await patients.keys_of(context.tx, [patient_id]))[patient_id]}
-    keys = {key_and_part(one)[0] for one in ids}
-    found = await fills.of_keys(context.tx, keys, from_on=from_on, to_on=to_on, most=_FILLS_MAX)
+    owned = await owned_by(context.tx, [patient_id])
+    found = await fills.of_keys(context.tx, owned.keys, from_on=from_on, to_on=to_on, most=_FILLS_MAX)
     if context.message.list != "posted_alerts":
         actor = await actor_of(context, context.message.reader, context.message.on_behalf_of, field="reader")
         if not any(await are_own(context.tx, actor.acts_for, found)):
             found = ()
     for row in sorted(found, key=lambda row: str(row["filled_on"]), reverse=True):
-        one = identity_in(row)
-        if ids & {one.patient_key, one.patient_key + part_of(one.patient_key, one.zip)}:
+        if owned.has(record_in(row)):
             return ListedPatient(
                 patient_id=patient_id,
-                last_name=row["patient_last_name"],
-                first_name=row["patient_first_name"],
+                last_name=repaired(row["patient_last_name"]),
+                first_name=repaired(row["patient_first_name"]),
                 date_of_birth=date.fromisoformat(row["patient_born_on"]),
             )
     return ListedPatient(patient_id=patient_id)

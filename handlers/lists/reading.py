@@ -12,8 +12,8 @@ from handlers.dispensing.deadlines import overdue_cover
 from handlers.history.answers import public_key
 from handlers.history.sealing import seal
 from handlers.outcomes import Done, Refuse
+from handlers.patient_keys import key_and_part
 from handlers.registry import handles
-from handlers.reviews.patient_identity import key_and_part
 from messages.dispensation import DispensationListRequested
 from messages.history_report import Shown
 from messages.list import Item, ListPage, ListRequested

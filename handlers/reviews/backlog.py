@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import TypeVar
 
-from handlers.reviews.patient_identity import sounds_of
+from handlers.names import sounds_of
 from handlers.reviews.projection import identity_in, record_in
 from store.history.identities import IdentityRow
 from store.reviews.projection_progress import Page

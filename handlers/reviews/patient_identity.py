@@ -1,142 +1,41 @@
-"""Finding the patient that a message names."""
+"""Find the patient that a message names, and the patient of each record, by the decisions of administrators.
+
+Administrators merge the keys of one person (``patient.merged``), and undo that (``patient.split``). They also separate people who
+share a key (``patient.told_apart``): by ZIP code, and within one by middle name and identity number. Someone who moved then has
+two ids. Merge them.
+"""
 
 from __future__ import annotations
 
-import hashlib
-import hmac
-import unicodedata
-from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
-from functools import lru_cache
-from typing import Final, Literal, NamedTuple
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from dataclasses import dataclass, field
 
-from jellyfish import nysiis
-
+from handlers.names import name_words, sound_of, sounds_of
 from handlers.outcomes import Refuse
+from handlers.patient_keys import (
+    KEY_DIGITS,
+    Person,
+    is_animal,
+    key_and_part,
+    keyed_hash,
+    part_of,
+    patient_key,
+    use_secret,
+)
+from handlers.reviews.namesakes import Entry, entries_in, evidence_of_namesakes, namesakes
 from handlers.reviews.treatments import earliest_days
-from messages.patient import NamedPatient
-from store.contract import Transaction
+from messages.patient import IdentifyingFacts, NamedPatient
+from store.contract import Row, Transaction
+from store.history import fills
 from store.reviews import patients, treatments
 from store.reviews.reviews import Review
-from store.reviews.treatments import PatientRecord
+from store.reviews.treatments import PatientRecord, RecordKey
 
-# The key of a patient is made of both names, the birth date, and the sex or ZIP code. All records of a person have the same key.
-#
-# The system never guesses. Administrators merge the keys of one person (``patient.merged``). They separate keys that were merged
-# by mistake (``patient.split``).
-#
-# Two people with the same name, birth date and sex share a key. An administrator separates them (``patient.told_apart``).
-# Each id is then the key and a part made from the ZIP code (``part_of``). Someone who moved has two ids. Merge them.
-#
-# Case, accents, punctuation, spaces, suffixes such as Jr. and initials do not change the key. Neither does the order of first and
-# last name. Another spelling, a written middle name or another birth date does. A missing name or sex is left empty in the key.
-
-
-KEY_DIGITS: Final = 32
-_SUFFIXES: Final = frozenset(
-    {"jr", "sr", "ii", "iii", "iv", "2nd", "3rd", "4th", "junior", "senior", "esq", "md", "phd"}
-)
-_PARTICLES: Final = frozenset({"o", "d"})  # O'Brien, D'Angelo: a leading one belongs to the name behind it
-_LETTERS: Final = str.maketrans({"ø": "o", "đ": "d", "ł": "l", "æ": "ae", "œ": "oe", "ð": "d", "þ": "th", "ı": "i"})
-_APOSTROPHES: Final = str.maketrans("", "", "'’‘ʼ`´")
-_SOUND_LETTERS: Final = 6
-_ANIMAL: Final = "02"  # ASAP PAT20: 01 human, 02 veterinary patient
-
-
-class Person(NamedTuple):
-    """Describe a patient as a record or a message does. ``born_on`` is YYYY-MM-DD."""
-
-    last_name: str
-    first_name: str
-    born_on: str
-    gender: str
-    zip: str
-    species: str = ""
-
-
-def is_animal(species: str) -> bool:
-    """Return whether the patient is an animal. Animals cause no review duty (rule 56)."""
-    return species == _ANIMAL
-
-
-@lru_cache(maxsize=256)  # the fills of a history have the same person
-def patient_key(person: Person) -> str:
-    """Return the key of a patient: 32 hexadecimal digits. Nobody can find the person from the key alone.
-
-    It is made of both names in alphabetical order, the birth date, and the sex. If the sex is unknown, the ZIP code replaces it.
-    An animal has another key than its owner.
-    """
-    names = sorted(("".join(name_words(person.last_name)), "".join(name_words(person.first_name))))
-    known_by = person.gender if person.gender in ("F", "M") else person.zip[:5]
-    species: Literal["animal", "human"] = "animal" if is_animal(person.species) else "human"
-    return keyed_hash(species, *names, person.born_on, known_by)[:KEY_DIGITS]
-
-
-def part_of(key: str, zip_code: str) -> str:
-    """Return eight digits that separate people with the same key. They are made from the ZIP code."""
-    return keyed_hash(key, "".join(zip_code.split()).upper()[:5])[:8]
-
-
-class _Site:
-    """Hold the secret of this site's store."""
-
-    hasher: hmac.HMAC | hashlib._Hash = hashlib.sha256()
-    """A hash that has read only the secret. Older stores have no secret, so their keys stay the same."""
-
-
-def use_secret(secret: str) -> None:
-    """Make all keys with the secret of the store (rule 113). Each process calls this when it opens the store.
-
-    Without a secret, anybody who knows a name could try all birth dates and recognise the key.
-    """
-    _Site.hasher = hmac.new(bytes.fromhex(secret), digestmod="sha256") if secret else hashlib.sha256()
-    patient_key.cache_clear()
-
-
-def keyed_hash(*facts: str) -> str:
-    """Return a keyed hash of some facts about a person. Nobody can find the facts from the hash alone."""
-    hasher = _Site.hasher.copy()
-    hasher.update("\x1f".join(facts).encode())
-    return hasher.hexdigest()
-
-
-def key_and_part(patient_id: str) -> tuple[str, str]:
-    """Return the key at the beginning of an id, and the part that names one person. The part is empty if nobody was separated."""
-    return patient_id[:KEY_DIGITS], patient_id[KEY_DIGITS:]
-
-
-def name_words(text: str) -> tuple[str, ...]:
-    """Return the words of a name without case, accents, suffixes and initials. A placeholder stays what it is."""
-    if text.isascii() and text.isalnum():  # one plain word, as most names are
-        return (text.lower(),)
-    return _main_words(text)
-
-
-@lru_cache(maxsize=16_384)  # the same names again and again
-def _main_words(text: str) -> tuple[str, ...]:
-    words = _words(text)
-    kept = [word for word in words if word not in _SUFFIXES] or words
-    long = [word for place, word in enumerate(kept) if len(word) > 1 or (place == 0 and word in _PARTICLES)]
-    if len(long) > 1 and long[0] in _PARTICLES:
-        long[:2] = ["".join(long[:2])]
-    return tuple(long or kept) or (" ".join(text.split()).casefold(),)
-
-
-def sounds_of(last_name: str, first_name: str) -> str:
-    """Return how both names sound, in alphabetical order. Only the first word of each counts."""
-    return " ".join(sorted((sound_of(last_name), sound_of(first_name))))
-
-
-@lru_cache(maxsize=2048)
-def sound_of(name: str) -> str:
-    """Return how the first word of a name sounds. It may be empty, for example for Chinese characters."""
-    return nysiis(name_words(name)[0])[:_SOUND_LETTERS]
-
-
-def _words(text: str) -> list[str]:
-    plain = unicodedata.normalize("NFKD", text.casefold().translate(_APOSTROPHES)).translate(_LETTERS)
-    bare = "".join(letter for letter in plain if not unicodedata.combining(letter))
-    return "".join(letter if letter.isalnum() else " " for letter in bare).split()
+__all__ = [  # with the names that programs for release 0.1.0 import from here
+    "KEY_DIGITS", "Named", "PatientLookup", "Person", "concerned_by", "is_animal", "key_and_part", "key_of", "keyed_hash",
+    "name_words", "named", "part_of", "patient_key", "person_in", "sound_of", "sounds_of", "use_secret",
+]  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,12 +68,14 @@ def _key_and_part(patient: NamedPatient) -> tuple[str, str]:
     facts = patient.facts
     if facts is None:
         return key_and_part(patient.patient_id or "")
-    key = patient_key(
-        Person(
-            facts.last_name, facts.first_name, facts.date_of_birth.isoformat(), facts.gender, facts.zip, facts.species
-        )
-    )
+    key = patient_key(person_in(facts))
     return key, part_of(key, facts.zip)
+
+
+def person_in(facts: IdentifyingFacts) -> Person:
+    """Return the patient that the facts of a message describe."""
+    born_on = facts.date_of_birth.isoformat()
+    return Person(facts.last_name, facts.first_name, born_on, facts.gender, facts.zip, facts.species)
 
 
 # Records keep their keys when patients are merged or separated. The patient of a record is looked up when the patient is counted.
@@ -190,6 +91,17 @@ class PatientLookup:
     """The patient that each id stands for. An id is a key, or a key and the part of one person."""
     _sharers: Mapping[str, frozenset[str]]
     """For each key whose people were separated: their patient ids."""
+    _within_zip: Mapping[RecordKey, str] = field(default_factory=dict)
+    """The id of each record whose ZIP code has several of these people."""
+    _stands_for: Mapping[str, Set[str]] = field(default_factory=dict)
+    """For each id that such a person can have been given: the present ids."""
+    unclear: Set[str] = frozenset()
+    """The ids of records that fit several people of one ZIP code."""
+
+    @property
+    def keys(self) -> set[str]:
+        """Return the keys of the patients."""
+        return {one[:KEY_DIGITS] for one in self._by_id}
 
     @classmethod
     def each_alone(cls, keys: Collection[str]) -> PatientLookup:
@@ -209,32 +121,88 @@ class PatientLookup:
     def owner_of(self, record: PatientRecord) -> str | None:
         """Return the patient of a record, or None if that patient is not counted now."""
         key = record.patient_key
-        return self._by_id.get(key + part_of(key, record.zip) if key in self._sharers else key)
+        return self._by_id.get(self._id_of(key, record.zip, record.key) if key in self._sharers else key)
+
+    def owner_of_entry(self, one: Entry) -> str | None:
+        """Return the patient of a record like ``owner_of``."""
+        return self._by_id.get(self.id_of_entry(one))
+
+    def id_of_entry(self, one: Entry) -> str:
+        """Return the id that the patient of a record had before any merge."""
+        return self._id_of(one.key, one.zip, one.record) if one.key in self._sharers else one.key
+
+    def _id_of(self, key: str, zip_code: str, record: RecordKey) -> str:
+        return self._within_zip.get(record) or key + part_of(key, zip_code)
 
     def reviewed_patients(self, review: Review) -> Iterable[str]:
-        """Return the patients of a review. If it named only a shared key, these are all people with this key."""
+        """Return the patients of a review. If it named only a shared key or a shared ZIP code, these are all people with it."""
         sharers = self._sharers.get(review.patient_key)
         if sharers is not None and not review.part:
             return sharers
-        patient = self._by_id.get(review.patient_key + (review.part if sharers is not None else ""))
-        return () if patient is None else (patient,)
+        one = review.patient_key + (review.part if sharers is not None else "")
+        return {self._by_id[each] for each in (one, *self._stands_for.get(one, ())) if each in self._by_id}
 
 
-async def concerned_by(tx: Transaction, changed: Iterable[str]) -> PatientLookup:
-    """Return the patients that a change of these keys concerns, also those without records."""
-    ids = set(changed)
-    told_apart = await patients.told_apart(tx, ids)
+async def concerned_by(tx: Transaction, changed: Iterable[str], unread: Sequence[Row] = ()) -> PatientLookup:
+    """Return the patients that a change of these keys concerns, also those without records.
+
+    ``unread`` has records that the projection has not read yet.
+    """
+    ids, people = set(changed), _People()
+    told_apart = await patients.told_apart(tx, {one[:KEY_DIGITS] for one in ids})
     for key in told_apart:
         ids |= await patients.persons_with_data(tx, key)
     ids |= {key + part_of(key, zip_code) for key, zip_code in await treatments.zips_of(tx, _apart(told_apart))}
+    ids |= await people.add(tx, _apart(told_apart), unread)
     counted = sorted(await patients.with_current_patients(tx, ids))
     by_id = {one: patient for patient, of in (await patients.keys_of(tx, counted)).items() for one in of}
     apart = _apart(await patients.told_apart(tx, {one[:KEY_DIGITS] for one in by_id}))
+    await people.add(tx, set(apart) - told_apart.keys(), unread)
     sharers: dict[str, set[str]] = {key: set() for key in apart}
     for one, patient in by_id.items():
         if one[:KEY_DIGITS] in sharers:
             sharers[one[:KEY_DIGITS]].add(patient)
-    return PatientLookup(counted, by_id, {key: frozenset(found) for key, found in sharers.items()})
+    shared = {key: frozenset(found) for key, found in sharers.items()}
+    return PatientLookup(counted, by_id, shared, people.within_zip, people.stands_for, people.unclear)
+
+
+@dataclass(slots=True)
+class _People:
+    """The people of keys that were told apart. The fields are those of ``PatientLookup``."""
+
+    within_zip: dict[RecordKey, str] = field(default_factory=dict)
+    stands_for: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    unclear: set[str] = field(default_factory=set)
+
+    async def add(self, tx: Transaction, keys: Collection[str], unread: Sequence[Row]) -> set[str]:
+        """Read the records of these keys, and return the ids of their people."""
+        by_zip: dict[str, list[Entry]] = defaultdict(list)
+        for one in entries_in((*await fills.all_of_keys(tx, keys), *unread)) if keys else ():
+            if one.key in keys:
+                by_zip[one.key + part_of(one.key, one.zip)].append(one)
+        ids = set()
+        for zip_id, entries in by_zip.items():
+            if await _has_namesakes(tx, zip_id, entries):
+                self._separate(entries)
+            for one in entries:
+                ids.add(present := self.within_zip.get(one.record, zip_id))
+                for given in one.ids:
+                    self.stands_for[given].add(present)
+        return ids
+
+    def _separate(self, entries: Sequence[Entry]) -> None:
+        for group in namesakes(entries):
+            first = group.entries[0]
+            patient_id = first.traits.id_under(first.key, first.zip)
+            self.within_zip |= {one.record: patient_id for one in group.entries}
+            if group.is_unclear:
+                self.unclear.add(patient_id)
+
+
+async def _has_namesakes(tx: Transaction, zip_id: str, entries: Sequence[Entry]) -> bool:
+    """Tell whether the people of one ZIP code get ids of their own. An id that an administrator has merged stays whole."""
+    are_people = all(one.traits.animal is None for one in entries)
+    return are_people and bool(evidence_of_namesakes(entries)) and not await patients.merged_or_told_apart(tx, [zip_id])
 
 
 def _apart(told_apart: Mapping[str, bool]) -> list[str]:

@@ -11,8 +11,9 @@ from handlers.accounts.access import active_account
 from handlers.administrators import check_administrator
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.patient_keys import key_and_part
 from handlers.registry import handles
-from handlers.reviews.patient_identity import key_and_part, named, part_of
+from handlers.reviews.patient_identity import concerned_by, named
 from messages.patient import (
     PatientAlertPosted,
     PatientAlertWithdrawn,
@@ -116,7 +117,7 @@ def _decision(context: HandlerContext[Any]) -> Decision:
 
 @handles(PatientToldApart)
 async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
-    """Split a shared key into one patient per ZIP code, and recount its records.
+    """Split a shared key into one patient per ZIP code and namesake, and recount its records.
 
     The answer names those whose records the projection has read by now.
     """
@@ -125,9 +126,8 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     if not await patients.tell_apart(context.tx, key, _decision(context)):
         raise Refuse("told_apart", "The persons of this key are told apart already.", field="patient_id")
     await _count_again(context, key)
-    found: list[JsonValue] = [
-        *sorted({key + part_of(key, zip_code) for _, zip_code in await treatments.zips_of(context.tx, [key])})
-    ]
+    whose, records = await concerned_by(context.tx, [key]), await treatments.records_since(context.tx, {key: 0})
+    found: list[JsonValue] = [*sorted({patient for one in records if (patient := whose.owner_of(one))})]
     return Done({"patient_ids": found})
 
 

@@ -15,10 +15,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 
+from handlers.names import repaired
+from handlers.patient_keys import Person, is_animal, patient_key, short_zip
 from handlers.policy import Policy
 from handlers.reviews.clinical_alerts import switched_on
 from handlers.reviews.crossings import crossings_of, rules_of
-from handlers.reviews.patient_identity import Person, concerned_by, is_animal, patient_key
+from handlers.reviews.patient_identity import concerned_by
 from handlers.reviews.schedules import Supplied, with_schedules
 from handlers.reviews.treatments import course_of, earliest_days, join, plus, with_reviews
 from store.contract import Row, Transaction
@@ -96,15 +98,19 @@ def identity_in(row: Row, key: str = "") -> Identity:
 
     Pass the patient key if it is known. That saves time.
     """
-    last_name, first_name, born_on, gender, zip_code, species = row[6:12]
+    return identity_of(Person(*row[6:12]), key)
+
+
+def identity_of(person: Person, key: str = "") -> Identity:
+    """Return the written form of a patient."""
     return Identity(
-        born_on,
-        int(is_animal(species)),
-        " ".join(last_name.upper().split()),
-        " ".join(first_name.upper().split()),
-        gender,
-        "".join(zip_code.split()).upper()[:5],
-        key or patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
+        person.born_on,
+        int(is_animal(person.species)),
+        " ".join(repaired(person.last_name).upper().split()),
+        " ".join(repaired(person.first_name).upper().split()),
+        person.gender,
+        short_zip(person.zip),
+        key or patient_key(person),
     )
 
 

@@ -10,8 +10,9 @@ from handlers.accounts.access import active_account, has_full_access
 from handlers.context import HandlerContext
 from handlers.help_desk.conduct import raise_case
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.patient_keys import Person, patient_key
 from handlers.registry import handles
-from handlers.reviews.patient_identity import named
+from handlers.reviews.patient_identity import named, person_in
 from handlers.reviews.projection import record_in
 from handlers.roles import Role
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
@@ -64,6 +65,7 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
         seq=context.seq,
+        also_key=await _other_key(context.tx, person_in(message.patient.facts)) if message.patient.facts else "",
     )
     result = {"patient_id": patient.patient_id}
     if message.patient.facts is None or await _has_fills(context.tx, patient.key, message.patient.facts.date_of_birth):
@@ -71,12 +73,26 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     return Done(result, code="no_fills_yet", text=_NO_FILLS)
 
 
-async def _has_fills(tx: Transaction, patient_key: str, born_on: date) -> bool:
+def key_without_sex(person: Person) -> str:
+    """Return the key of a person in the records of pharmacies that report no sex. It is empty if the sex is not known."""
+    return patient_key(person._replace(gender="U")) if person.gender in ("F", "M") else ""
+
+
+async def _other_key(tx: Transaction, person: Person) -> str:
+    """Return the other key of a reviewed person: that without a sex, or that of the only sex that has fills."""
+    if key := key_without_sex(person):
+        return key
+    keys = (patient_key(person._replace(gender=sex)) for sex in "FM")
+    found = [key for key in keys if await _has_fills(tx, key, date.fromisoformat(person.born_on))]
+    return found[0] if len(found) == 1 else ""
+
+
+async def _has_fills(tx: Transaction, key: str, born_on: date) -> bool:
     """Return whether a fill of this patient was ever stored. A misspelt name has none."""
-    if await identities.is_known(tx, patient_key, born_on=born_on.isoformat()):
+    if await identities.is_known(tx, key, born_on=born_on.isoformat()):
         return True
     unread = await fills.unread(tx, [born_on.isoformat()], from_on=date.min, to_on=date.max)
-    return any(record_in(row).patient_key == patient_key for row in unread.rows)
+    return any(record_in(row).patient_key == key for row in unread.rows)
 
 
 @handles(ReviewRequested)

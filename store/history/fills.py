@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -33,6 +34,11 @@ async def of_keys(tx: Transaction, keys: Collection[str], *, from_on: date, to_o
         to_on=to_on.isoformat(),
         most=most,
     )
+
+
+async def all_of_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
+    """Return the active records of all times under these patient keys."""
+    return await of_keys(tx, keys, from_on=date.min, to_on=date.max, most=sys.maxsize)
 
 
 async def newest(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:

@@ -24,7 +24,7 @@ class Look(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """One request for a history. ``criteria`` and ``persons`` are JSON. Texts that do not apply are empty.
+    """One request for a history. ``criteria``, ``animal`` and ``persons`` are JSON. Texts that do not apply are empty.
 
     ``subject`` is the prescriber or pharmacy whose fills were asked for. Then there are no criteria.
     ``identity_document`` has the kind and the SHA-256 of the document that a patient showed (rule 104).
@@ -36,6 +36,7 @@ class Request:
     audience: str
     state: str
     criteria: str = ""
+    animal: str = ""
     subject: str = ""
     identity_document: str = ""
     from_on: date
@@ -53,7 +54,7 @@ class Request:
     def question(self) -> tuple[str, ...]:
         """Return what makes this request another one than others with the same id."""
         return (
-            self.requester_id, self.on_behalf_of, self.audience, self.case_number, self.criteria, self.subject,
+            self.requester_id, self.on_behalf_of, self.audience, self.case_number, self.criteria, self.subject, self.animal,
         )  # fmt: skip
 
     @property

@@ -73,6 +73,13 @@ async def between(tx: Transaction, keys: Iterable[str], others: Collection[str])
     ]
 
 
+async def proposed_with(tx: Transaction, patient_ids: Collection[str]) -> set[str]:
+    """Return the patients whose merging with one of these is proposed and not decided."""
+    rows = await tx.rows("proposals.open_with", patient_ids=json.dumps(sorted(patient_ids)))
+    named = {one for row in rows for one in row}
+    return (await patients.with_current_patients(tx, named) if named else named).difference(patient_ids)
+
+
 async def get(tx: Transaction, no: int) -> Proposal | None:
     """Return a proposal, or None."""
     row = await tx.row("proposals.one", no=no)

@@ -104,11 +104,13 @@ async def insert(
     reviewed_on: date,
     reviewed_at: datetime,
     seq: int,
+    also_key: str = "",
 ) -> None:
-    """Store a review."""
+    """Store a review. It also counts for ``also_key``: the same person in records with or without a sex."""
     await tx.run(
         "reviews.insert",
         patient_key=patient_key,
+        also_key=also_key,
         part=part,
         reviewer_id=reviewer_id,
         prescriber_id=prescriber_id,

@@ -48,8 +48,12 @@ ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
 
 -- name: unread_messages
 -- The last message that the projection has passed, the newest one, and the first that stored records after it was passed.
+-- After an upgrade, the last column is the first message with records until all records have their present patient keys.
 SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
-    (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq
+    coalesce(
+        (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL),
+        (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done')
+    ) AS late_seq
 FROM projections WHERE name = 'treatments'
 
 -- name: unread sqlite

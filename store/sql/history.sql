@@ -1,8 +1,8 @@
 -- name: insert
 -- Rule 109: Each request is stored once. Changes 0 rows if its id was used before.
-INSERT INTO history_requests (request_id, requester_id, on_behalf_of, audience, state, criteria, subject, identity_document,
+INSERT INTO history_requests (request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document,
     from_on, to_on, case_number, reason, persons, patient_ids, asked_at, seq)
-VALUES (:request_id, :requester_id, :on_behalf_of, :audience, :state, :criteria, :subject, :identity_document,
+VALUES (:request_id, :requester_id, :on_behalf_of, :audience, :state, :criteria, :animal, :subject, :identity_document,
     :from_on, :to_on, :case_number, :reason, :persons, :patient_ids, :asked_at, :seq)
 ON CONFLICT DO NOTHING
 

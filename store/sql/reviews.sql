@@ -1,16 +1,23 @@
 -- name: insert
-INSERT INTO reviews (patient_key, part, reviewer_id, prescriber_id, prescriber_dea, prescriber_npi, prescriber_others, reviewed_on, reviewed_at, seq)
-VALUES (:patient_key, :part, :reviewer_id, :prescriber_id, :prescriber_dea, :prescriber_npi, :prescriber_others, :reviewed_on, :reviewed_at, :seq)
+INSERT INTO reviews (patient_key, also_key, part, reviewer_id, prescriber_id, prescriber_dea, prescriber_npi, prescriber_others, reviewed_on, reviewed_at, seq)
+VALUES (:patient_key, :also_key, :part, :reviewer_id, :prescriber_id, :prescriber_dea, :prescriber_npi, :prescriber_others, :reviewed_on, :reviewed_at, :seq)
 
 -- name: since sqlite
 -- The reviews of each key since a day. Each key has its own day.
 SELECT r.patient_key, r.part, r.reviewed_on, r.prescriber_dea, r.prescriber_npi, r.prescriber_others
 FROM json_each(:days) AS k CROSS JOIN reviews AS r WHERE r.patient_key = k.key AND r.reviewed_on >= k.value
+UNION ALL
+SELECT r.also_key, '', r.reviewed_on, r.prescriber_dea, r.prescriber_npi, r.prescriber_others
+FROM json_each(:days) AS k CROSS JOIN reviews AS r WHERE r.also_key = k.key AND r.also_key <> '' AND r.reviewed_on >= k.value
 
 -- name: since postgres
 SELECT r.patient_key, r.part, r.reviewed_on, r.prescriber_dea, r.prescriber_npi, r.prescriber_others
 FROM jsonb_each_text(CAST(:days AS jsonb)) AS k CROSS JOIN LATERAL
     (SELECT * FROM reviews WHERE patient_key = k.key AND reviewed_on >= k.value OFFSET 0) AS r
+UNION ALL
+SELECT r.also_key, '', r.reviewed_on, r.prescriber_dea, r.prescriber_npi, r.prescriber_others
+FROM jsonb_each_text(CAST(:days AS jsonb)) AS k CROSS JOIN LATERAL
+    (SELECT * FROM reviews WHERE also_key = k.key AND also_key <> '' AND reviewed_on >= k.value OFFSET 0) AS r
 
 -- name: numbers sqlite
 -- The numbers that identify a prescriber in dispensing records: those on the form, and the present DEA number (rule 21).

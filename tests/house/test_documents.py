@@ -19,7 +19,7 @@ from workers.web.console.app import ROUTES
 from workers.web.guide.problems import problems
 
 README, RULES = ROOT / "README.md", ROOT / "docs/rules.md"
-WITHOUT_TEST = {87}
+WITHOUT_TEST = set()
 """The rules of which the page says that no test shows them."""
 
 _RULES = re.compile(r"\b[Rr]ules? ((?:\d+(?:–\d+)?)(?:(?:, | and )\d+(?:–\d+)?)*)")

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 from cyclopts import App, Parameter
 
 from handlers.history.proposals import describe
-from handlers.reviews.patient_identity import part_of
+from handlers.patient_keys import part_of
 from messages.errors import Permanent
 from messages.history_report import Proposal, ProposedPerson
 from messages.patient import (
@@ -161,7 +161,7 @@ async def undo(no: No, /, *, why: Why, by: Administrator) -> int:
 
 @app.command(name="tell-apart", alias="told-apart")
 async def tell_apart(no: No, /, *, why: Why, by: Administrator) -> int:
-    """Separate two persons who share a report. From now on the ZIP code tells them apart.
+    """Separate two persons who share a report. From now on the ZIP code, middle name and identity number tell them apart.
 
     Exit code 1: it was refused. The output says why.
     """
@@ -170,7 +170,11 @@ async def tell_apart(no: No, /, *, why: Why, by: Administrator) -> int:
         raise WrongUse(f"The persons of proposal {no} are separate. `pmp patients decline` keeps them separate.")
     shared = {"patient_id": stored.patient_id}
     return await _send(
-        PatientToldApart, shared, why, by, "The persons are told apart. Each ZIP code has its own report now."
+        PatientToldApart,
+        shared,
+        why,
+        by,
+        "The persons are told apart. Each has a report of their own now.",
     )
 
 

@@ -27,9 +27,10 @@ from handlers.reviews.projection import (
     write_changed,
     write_new,
 )
+from handlers.reviews.rekeying import find_moves, write_moves
 from store.contract import Conflict, Store, Transaction
 from store.history import identities
-from store.reviews import projection_progress, treatments
+from store.reviews import projection_progress, rekeying, treatments
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord
@@ -48,6 +49,8 @@ class _State(NamedTuple):
     horizon: Horizon
     late: Sequence[int]
     is_any_stale: bool
+    rekeyed_seq: int | None
+    """After an upgrade: the last message whose records have their present patient keys. None if all have."""
 
 
 @dataclass(slots=True)
@@ -74,6 +77,8 @@ class TreatmentsProjection:
         """
         state = await self.store.read(_read_state)
         self._move_safe_position(state.horizon)
+        if state.rekeyed_seq is not None:
+            return await self._rekey(state, state.rekeyed_seq)
         progress, numbers = state.progress, numbers_of(self.programme.policy)
         is_behind = progress.passed_seq < self._safe_seq
         is_rebuild = progress.rebuild_to is not None and progress.passed_seq < progress.rebuild_to
@@ -99,6 +104,19 @@ class TreatmentsProjection:
             return 0
         return int(is_behind) + len(state.late) + counted
 
+    async def _rekey(self, state: _State, after: int) -> int:
+        """Move some records of an earlier release to their present patient keys."""
+        if not await self._holds_lease():
+            return 0
+        self._turn, upto = state.progress.turn, max(self._safe_seq, after)
+        moves = await self.store.read(partial(find_moves, after=after, upto=upto))
+        is_last = moves.upto == upto and self._safe_seq > 0
+        try:
+            await self._write(partial(write_moves, moves=moves, is_last=is_last, now=self.clock()))
+        except Conflict:  # Another process does the work.
+            return 0
+        return int(is_last or moves.upto > after)
+
     def _today(self) -> date:
         return self.programme.policy.local_date(self.clock())
 
@@ -112,7 +130,8 @@ class TreatmentsProjection:
         is_read = (
             state.progress.passed_seq >= state.horizon.seq and not state.late and state.progress.rebuild_to is None
         )
-        return is_read and not state.is_any_stale and state.progress.numbers == numbers_of(self.programme.policy)
+        is_counted = state.rekeyed_seq is None and not state.is_any_stale
+        return is_read and is_counted and state.progress.numbers == numbers_of(self.programme.policy)
 
     def _move_safe_position(self, seen: Horizon) -> None:
         """Move the safe position. It is safe to read up to a horizon when all transactions that were writing then have ended."""
@@ -255,4 +274,5 @@ async def _read_state(tx: Transaction) -> _State:
         await projection_progress.horizon(tx),
         await projection_progress.late(tx, most=50),
         await treatments.is_any_stale(tx),
+        await rekeying.passed(tx),
     )

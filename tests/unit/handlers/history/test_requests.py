@@ -34,7 +34,7 @@ async def office(bench: Bench) -> Office:
 @pytest.mark.parametrize(
     ("person", "fields", "refused"),
     [
-        (("Robin", "UNKNOWN", "1980-01-31"), {}, ("no_name", "patient.last_name")),
+        (("Test", "UNKNOWN", "1980-01-31"), {}, ("no_name", "patient.last_name")),
         (("--", "Example", "1980-01-31"), {}, ("no_name", "patient.first_name")),
         (("Robin", "Example", "1903-01-31"), {}, ("not_a_birth_date", "patient.date_of_birth")),
         (("Robin", "Example", "2027-01-31"), {}, ("not_a_birth_date", "patient.date_of_birth")),
@@ -115,12 +115,19 @@ async def test_rule_85_the_thirty_first_search_in_ten_minutes_is_refused(office:
 
 
 async def test_a_veterinarian_finds_animals_only(office: Office) -> None:
-    """An animal stands under its owner's last name. Its owner is not found, and a physician does not find the animal."""
+    """An animal stands under its owner's last name. Its owner is not found, and a physician is only offered the animal."""
     await office.fills("Rex", "Example", "2019-01-01", patient={"species": "02"})
     await office.fills("Robin", "Example", "1980-01-31")
     assert (await office.ask("VET", "Rex", "Example", "2019-01-01")).outcome == "complete"
     assert (await office.ask("VET", *ROBIN)).outcome == "no-data"
-    assert (await office.ask("ADA", "Rex", "Example", "2019-01-01")).outcome == "no-data"
+    (offered,) = (await office.ask("ADA", "Rex", "Example", "2019-01-01")).persons
+    assert (offered.first_name, offered.animal_name, offered.is_exact) == ("REX", "", False)
+
+
+async def test_rule_87_no_data_repeats_the_criteria(office: Office) -> None:
+    answer = await office.ask("ADA", "Noel", "Na", "1980-01-31", zip="06103")
+    assert (answer.outcome, answer.criteria.last_name, answer.criteria.zip) == ("no-data", "Na", "06103")
+    assert "Another spelling" in answer.text
 
 
 async def test_rule_84_the_list_and_the_choice_are_stored(office: Office) -> None:

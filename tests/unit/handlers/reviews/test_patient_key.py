@@ -8,7 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from handlers import patient_keys
 from handlers.reviews.patient_identity import Person, key_and_part, part_of, patient_key, use_secret
+from messages.errors import Misconfigured
 
 ROBIN = Person("O'Brien-Sånchez", "Robin", "1980-01-31", "F", "06103")
 
@@ -129,6 +131,33 @@ def test_a_key_needs_the_secret_of_its_store() -> None:
     with_secret = patient_key(ROBIN), part_of("k", "06103")
     use_secret("cd" * 32)
     assert len({without, with_secret, (patient_key(ROBIN), part_of("k", "06103"))}) == 3
+
+
+def test_no_key_is_made_before_the_secret_is_set(monkeypatch) -> None:
+    monkeypatch.setattr(patient_keys._Site, "hasher", None)
+    patient_key.cache_clear()
+    with pytest.raises(Misconfigured, match="secret"):
+        patient_key(ROBIN)
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("L'Heureux", "L HEUREUX"), ("N’Diaye", "N DIAYE"), ("M'Baye", "m baye"), ("L'Écuyer", "L ÉCUYER"),
+        ("De L'Isle", "DE L ISLE"), ("Ruiz-O'Neill", "RUIZ O NEILL"), ("L'Heureux", "L' Heureux"),
+        ("Smith", "L SMITH"), ("Adams", "L. Adams"), ("Adams", "J ADAMS"), ("Adams", "ADAMS O JR"),
+    ],
+)  # fmt: skip
+def test_a_blank_for_an_apostrophe_is_no_initial(one: str, other: str) -> None:
+    assert _named(one, "Kim") == _named(other, "Kim")
+    assert _named(one, "Anne") == _named(one, "L Anne")
+
+
+@pytest.mark.parametrize("name", ["Peña", "Šimić", "L’Heureux", "Cœur", "Muñoz–Žagar", "Nguyễn", "JOSÉ"])
+@pytest.mark.parametrize("encoding", ["utf-8", "cp1252"])
+def test_a_name_that_was_read_as_latin_1_keeps_its_key(name: str, encoding: str) -> None:
+    written = name.encode(encoding, "ignore")
+    assert _named(written.decode("latin-1"), "Kim") == _named(written.decode(encoding), "Kim")
 
 
 def test_keys_never_change() -> None:

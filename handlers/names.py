@@ -1,0 +1,85 @@
+"""Read the names of persons, so that the ways of writing one name compare as equal."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from functools import lru_cache
+from typing import Final
+
+from jellyfish import nysiis
+
+from messages.files.text import decode
+
+_SUFFIXES: Final = frozenset(
+    {"jr", "sr", "ii", "iii", "iv", "2nd", "3rd", "4th", "junior", "senior", "esq", "md", "phd"}
+)
+_PARTICLES: Final = frozenset({"o", "d"})  # O'Brien, D'Angelo: a leading one belongs to the name behind it
+_LETTERS: Final = str.maketrans({"ø": "o", "đ": "d", "ł": "l", "æ": "ae", "œ": "oe", "ð": "d", "þ": "th", "ı": "i"})
+_APOSTROPHES: Final = str.maketrans("", "", "'’‘ʼ`´")
+_SOUND_LETTERS: Final = 6
+_GARBLED: Final = re.compile(r"[\x80-\x9f]|[\xc2-\xc5\xc8\xe1][\xa0-\xbf]")
+"""What Windows-1252 and UTF-8 look like if they were read as Latin-1."""
+_ELIDED: Final = re.compile(
+    rf"(?<![^\s-])([odlnm])['’‘ʼ`´]?[\s-]+(?!(?:{'|'.join(sorted(_SUFFIXES))})\b)(?=(\w)\w)", re.IGNORECASE
+)
+"""A single letter without a period, and the first letter of the word behind it, which is no suffix."""
+_ELIDED_BEFORE: Final = {"l": "aeiouyh", "n": "dgjktz", "m": "bp"}
+"""L'Heureux, N'Diaye, M'Baye. Before another letter, these are initials. O and D stand before any letter."""
+
+
+def repaired(text: str) -> str:
+    """Return a text as its sender meant it. Release 0.1.0 stored some files as Latin-1, which made Peña into PeÃ±a."""
+    if text.isascii() or not _GARBLED.search(text) or max(text) > "\xff":
+        return text
+    return decode(text.encode("latin-1"))
+
+
+def surname(text: str) -> str:
+    """Return a last name that is repaired, and has no blank in place of an apostrophe: L HEUREUX is LHEUREUX."""
+    return text if text.isascii() and text.isalnum() else _ELIDED.sub(_joined, repaired(text))
+
+
+def _joined(found: re.Match[str]) -> str:
+    letters = _ELIDED_BEFORE.get(found[1].lower())
+    return found[1] if letters is None or "".join(_words(found[2]))[:1] in letters else found[0]
+
+
+def name_words(text: str) -> tuple[str, ...]:
+    """Return the words of a name without case, accents, suffixes and initials. A placeholder stays what it is."""
+    if text.isascii() and text.isalnum():  # one plain word, as most names are
+        return (text.lower(),)
+    return main_words(repaired(text))
+
+
+@lru_cache(maxsize=16_384)  # the same names again and again
+def main_words(text: str) -> tuple[str, ...]:
+    """Return the words of a name like ``name_words``, but repair nothing."""
+    words = _words(text)
+    kept = [word for word in words if word not in _SUFFIXES] or words
+    long = [word for place, word in enumerate(kept) if len(word) > 1 or (place == 0 and word in _PARTICLES)]
+    if len(long) > 1 and long[0] in _PARTICLES:
+        long[:2] = ["".join(long[:2])]
+    return tuple(long or kept) or (" ".join(text.split()).casefold(),)
+
+
+def all_words(text: str) -> tuple[str, ...]:
+    """Return the words of a name without case and accents. Initials and suffixes stay."""
+    return tuple(_words(repaired(text)))
+
+
+def sounds_of(last_name: str, first_name: str) -> str:
+    """Return how both names sound, in alphabetical order. Only the first word of each counts."""
+    return " ".join(sorted((sound_of(surname(last_name)), sound_of(first_name))))
+
+
+@lru_cache(maxsize=2048)
+def sound_of(name: str) -> str:
+    """Return how the first word of a name sounds. It may be empty, for example for Chinese characters."""
+    return nysiis(name_words(name)[0])[:_SOUND_LETTERS]
+
+
+def _words(text: str) -> list[str]:
+    plain = unicodedata.normalize("NFKD", text.casefold().translate(_APOSTROPHES)).translate(_LETTERS)
+    bare = "".join(letter for letter in plain if not unicodedata.combining(letter))
+    return "".join(letter if letter.isalnum() else " " for letter in bare).split()

@@ -1,0 +1,13 @@
+-- name: records
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, original
+FROM dispensations WHERE seq > :after AND seq <= :upto AND state = 'active'
+
+-- name: add
+INSERT INTO patient_clues (clue, holder, zip) VALUES (:clue, :holder, :zip) ON CONFLICT DO NOTHING
+
+-- name: holders sqlite
+SELECT clue, holder, zip FROM patient_clues WHERE clue IN (SELECT value FROM json_each(:clues))
+
+-- name: holders postgres
+SELECT clue, holder, zip FROM patient_clues WHERE clue = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:clues AS jsonb))))

@@ -1,0 +1,31 @@
+-- name: passed
+-- The last message whose records have their present keys. Returns no row if all have.
+SELECT passed_seq FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL
+
+-- name: pass_to
+UPDATE projections SET passed_seq = :upto WHERE name = 'patient_keys'
+
+-- name: finish
+UPDATE projections SET rebuild_to = NULL WHERE name = 'patient_keys'
+
+-- name: records
+-- The records that some messages brought, and those that they replaced. The projection may still have the replaced ones.
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, original, seq, 1 AS is_present
+FROM dispensations WHERE seq > :after AND seq <= :upto
+UNION ALL
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, original, superseded_by_seq, 0
+FROM dispensation_versions WHERE superseded_by_seq > :after AND superseded_by_seq <= :upto
+
+-- name: note_animal
+-- The text as it was sent stays. Changes 0 rows if the record was revised meanwhile.
+UPDATE dispensations SET species = '02'
+WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
+    AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill AND seq = :seq
+
+-- name: move
+UPDATE patient_records SET patient_key = :becomes, has_duty = has_duty * :is_person
+WHERE month = :month AND patient_key = :was AND filled_on = :filled_on AND dispenser = :dispenser
+    AND prescription_number = :prescription_number AND fill_number = :fill_number AND quantity = :quantity
+    AND partial_fill = :partial_fill
