@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -97,6 +98,7 @@ class DrugFiles:
                 text = _why_unreadable(table, is_whole=is_whole)
                 self.remarks.append(Remark("left_out", ndc or row["PRODUCTNDC"][:20], name, "", text, file, line))
                 continue
+            row["DOSAGEFORMNAME"] = _plain(row["DOSAGEFORMNAME"])
             judged = judge_product(ndc, row)
             if judged.notes:
                 schedule = judged.drug.schedule if judged.drug else read_schedule(row["DEASCHEDULE"]) or ""
@@ -197,6 +199,11 @@ def described(drug: Drug) -> str:
     return f"{drug.name} ({facts})" if facts else drug.name
 
 
+def _plain(words: str) -> str:
+    """Return words that are looked up: in ordinary letters and blanks, without a period at the end."""
+    return unicodedata.normalize("NFKC", words).removesuffix(".")
+
+
 def _sentence(text: str) -> str:
     return f"{text[:1].upper()}{text[1:]}."
 
@@ -210,9 +217,10 @@ def _why_unreadable(table: Table, *, is_whole: bool) -> str:
 def _from_csv(row: Row, columns: int, ndc_digits: int) -> Judgement:
     if not row.is_whole:
         raise fault(row.line, "columns", f"must have {columns} columns")
-    ndc, name, schedule, drug_class, monitoring, for_animals, *composition = (
+    ndc, name, schedule, drug_class, monitoring, for_animals, ingredient, strength, form = (
         " ".join(one.split()) for one in row.cells
     )
+    ingredient, form = _plain(ingredient), _plain(form)
     digits = entry_digits(ndc, ndc_digits)
     if digits is None:
         text = (
@@ -227,7 +235,9 @@ def _from_csv(row: Row, columns: int, ndc_digits: int) -> Judgement:
         raise fault(row.line, "monitoring", f"must be {' or '.join(_MONITORINGS)}")
     if for_animals.lower() not in _ANSWERS:
         raise fault(row.line, "for_animals", "must be yes or no")
-    drug = Drug(digits, name, schedule, drug_class, how, _ANSWERS[for_animals.lower()], Composition(*composition))
+    drug = Drug(
+        digits, name, schedule, drug_class, how, _ANSWERS[for_animals.lower()], Composition(ingredient, strength, form)
+    )
     try:
         return typed_drug(drug)
     except WrongValue as error:
