@@ -6,15 +6,16 @@ because patients' histories still name it.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 
 from handlers.dispensing.drugs import DrugFiles, Remark, described
 from messages.identifiers import NDC_DIGITS
 from store.contract import Store, Transaction, as_text
 from store.dispensing import drugs
-from store.dispensing.drugs import PACKAGE_DIGITS, Contents, Drug, Entry, in_force
+from store.dispensing.drugs import PACKAGE_DIGITS, Changes, Contents, Drug, Entry, in_force
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,38 +27,44 @@ class Loaded:
 
 
 async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool = False) -> Loaded:
-    """Store what the files say in one transaction."""
-    stored = await store.read(drugs.all_unmonitored)
-    # Nearly all of the directory is unmonitored and unchanged. Comparing it beforehand keeps the transaction short.
-    new_unmonitored = {ndc: name for ndc, name in files.unmonitored.items() if stored.get(ndc) != name}
-    no_longer = [ndc for ndc in (*files.products, *files.unjudged) if ndc in stored]
-
-    async def change(tx: Transaction) -> Loaded:
-        if not dry_run:
-            await drugs.take_turn(tx, now=now)
-        before = await drugs.contents(tx)
+    """Store what the files say in one short transaction. If another load comes in between, compare again."""
+    while True:
+        before, unmonitored = await store.read(drugs.contents), await store.read(drugs.all_unmonitored)
         table = _Table(before, as_text(now))
-        table.add_examples([drug for drug in files.examples.values() if drug.ndc not in stored])
+        table.add_examples([drug for drug in files.examples.values() if drug.ndc not in unmonitored])
         table.add_directory(files)
         table.add_corrections(files.corrections.values())
-        if not dry_run:
-            await drugs.write_changes(tx, before, table.finished())
-            await drugs.change_unmonitored(tx, new_unmonitored, no_longer=no_longer)
-        return Loaded(len(table.loaded), [*files.remarks, *table.remarks])
+        write = partial(
+            _write,
+            changes=drugs.changes_between(before, table.finished()),
+            unmonitored={ndc: name for ndc, name in files.unmonitored.items() if unmonitored.get(ndc) != name},
+            no_longer=[ndc for ndc in (*files.products, *files.unjudged) if ndc in unmonitored],
+            now=now,
+        )
+        if dry_run or await store.write(write):
+            return Loaded(len(table.loaded), [*files.remarks, *table.remarks])
 
-    return await (store.read(change) if dry_run else store.write(change))
 
-
-async def take_back(tx: Transaction, ndc: str, *, now: datetime) -> bool:
-    """Remove a correction, so that the entry before it applies again. Return whether there was one."""
-    await drugs.take_turn(tx, now=now)
-    before = await drugs.contents(tx)
-    table = _Table(before, as_text(now))
-    if not table.is_corrected(ndc):
+async def _write(
+    tx: Transaction, *, changes: Changes, unmonitored: Mapping[str, str], no_longer: Collection[str], now: datetime
+) -> bool:
+    if not await drugs.write_changes(tx, changes, now=now):
         return False
-    table.remove_correction(ndc)
-    await drugs.write_changes(tx, before, table.finished())
+    await drugs.change_unmonitored(tx, unmonitored, no_longer=no_longer)
     return True
+
+
+async def take_back(store: Store, ndc: str, *, now: datetime) -> bool:
+    """Remove a correction, so that the entry before it applies again. Return whether there was one."""
+    while True:
+        before = await store.read(drugs.contents)
+        table = _Table(before, as_text(now))
+        if not table.is_corrected(ndc):
+            return False
+        table.remove_correction(ndc)
+        changes = drugs.changes_between(before, table.finished())
+        if await store.write(partial(drugs.write_changes, changes=changes, now=now)):
+            return True
 
 
 class _Table:

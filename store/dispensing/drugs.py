@@ -102,6 +102,16 @@ class Contents:
 
     entries: dict[str, Entry]
     covered: dict[str, Entry]
+    changed_at: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Changes:
+    """The rows for each statement that turn the table, as it was after the change at ``seen``, into another."""
+
+    seen: str
+    rows: Mapping[str, Sequence[Sequence[Value]]]
+    has_other_drugs: bool
 
 
 class Dispensed(NamedTuple):
@@ -166,25 +176,36 @@ async def contents(tx: Transaction) -> Contents:
     """Return the whole table."""
     pages = paged(tx, "drugs.listed", page=10_000, after={"after": ("ndc", "")}, schedule="")
     entries = _by_number([row async for rows in pages for row in rows])
-    return Contents(entries, _by_number(await tx.rows("drugs.covered")))
+    last = await tx.row("drugs.last_change")
+    return Contents(entries, _by_number(await tx.rows("drugs.covered")), last["changed_at"] if last else "")
 
 
-async def take_turn(tx: Transaction, *, now: datetime) -> None:
-    """Make other changes of the table wait until this transaction ends."""
-    await tx.run("drugs.take_turn", changed_at=as_text(now))
-
-
-async def write_changes(tx: Transaction, before: Contents, after: Contents) -> None:
-    """Store the differences. All patients are counted again only if a drug has changed, not after each daily update."""
+def changes_between(before: Contents, after: Contents) -> Changes:
+    """Return the differences. This takes seconds, so it is done before the transaction that writes them."""
+    rows: dict[str, Sequence[Sequence[Value]]] = {}
     for old, new, put, remove in (
         (before.entries, after.entries, "drugs.put", "drugs.remove"),
         (before.covered, after.covered, "drugs.cover", "drugs.uncover"),
     ):
-        await tx.insert_all(remove, [(ndc,) for ndc in old.keys() - new.keys()])
-        await tx.insert_all(put, [_values(entry) for ndc, entry in new.items() if entry != old.get(ndc)])
+        rows[remove] = [(ndc,) for ndc in old.keys() - new.keys()]
+        rows[put] = [_values(entry) for ndc, entry in new.items() if entry != old.get(ndc)]
     numbers = before.entries.keys() | after.entries.keys()
-    if any(in_force(before.entries, ndc) != in_force(after.entries, ndc) for ndc in numbers):
+    has_other_drugs = any(in_force(before.entries, ndc) != in_force(after.entries, ndc) for ndc in numbers)
+    return Changes(before.changed_at, rows, has_other_drugs)
+
+
+async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> bool:
+    """Store the differences. Return False, and store nothing, if another change came first.
+
+    All patients are counted again only if a drug has changed.
+    """
+    if not await tx.run("drugs.take_turn", changed_at=as_text(now), seen=changes.seen):
+        return False
+    for statement, rows in changes.rows.items():
+        await tx.insert_all(statement, rows)
+    if changes.has_other_drugs:
         await request_recount(tx)
+    return True
 
 
 async def unmonitored_among(tx: Transaction, products: Collection[str]) -> dict[str, str]:

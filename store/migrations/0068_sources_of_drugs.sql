@@ -49,7 +49,7 @@ CREATE TABLE unmonitored_products (
     name TEXT NOT NULL
 );
 
--- Its one row makes a change of the drugs wait for another.
+-- Its one row keeps a change of the drugs from overwriting another that ran at the same time.
 CREATE TABLE drug_changes (
     no BIGINT PRIMARY KEY,
     changed_at TEXT NOT NULL

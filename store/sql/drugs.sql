@@ -31,9 +31,13 @@ SELECT ndc, name, schedule, class, monitoring, for_animals, ingredient, strength
     amounts, route, release, is_sedative, is_hidden, source, loaded_at FROM drugs
 WHERE ndc > :after AND (:schedule = '' OR schedule = :schedule) ORDER BY ndc LIMIT :most
 
+-- name: last_change
+SELECT changed_at FROM drug_changes
+
 -- name: take_turn
--- Makes other changes of the drugs wait until this transaction ends.
-INSERT INTO drug_changes (no, changed_at) VALUES (1, :changed_at) ON CONFLICT (no) DO UPDATE SET changed_at = excluded.changed_at
+-- Changes 0 rows if the table has changed since it was read. Other changes wait until this transaction ends.
+INSERT INTO drug_changes (no, changed_at) VALUES (1, :changed_at)
+ON CONFLICT (no) DO UPDATE SET changed_at = excluded.changed_at WHERE drug_changes.changed_at = :seen
 
 -- name: remove
 DELETE FROM drugs WHERE ndc = :ndc

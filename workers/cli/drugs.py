@@ -99,12 +99,12 @@ async def revert(
     ndc: Annotated[str, Parameter(help="A product or a package, as in your CSV file.")], /, *, json: AsJson = False
 ) -> None:
     """Take a correction back. The FDA's entry applies again, if there is one."""
-    settings, moment = site_settings(), now()
+    settings = site_settings()
     digits = entry_digits(ndc, settings.programme.ndc_digits)
     if digits is None:
         raise WrongUse("Write a product as 0093-0058, or a package as 0093-0058-01.")
     async with existing_store(settings) as store:
-        if not await store.write(lambda tx: drug_changes.take_back(tx, digits, now=moment)):
+        if not await drug_changes.take_back(store, digits, now=now()):
             raise Permanent(f"{digits} has no correction. `pmp drugs list --corrections` shows those that exist.")
     if json:
         print_json({"reverted": digits})

@@ -54,7 +54,7 @@ async def strengths(store, *ndcs):
 
 
 async def take_back(store, ndc):
-    return await store.write(lambda tx: drug_changes.take_back(tx, ndc, now=NOW))
+    return await drug_changes.take_back(store, ndc, now=NOW)
 
 
 async def test_a_correction_reaches_all_packages_stays_and_can_be_taken_back(store):
@@ -184,3 +184,17 @@ async def test_the_daily_e_mail_counts_fills_with_unknown_drugs(store):
 
     assert await store.read(lambda tx: section(tx, 1)) == Rows(("2 fills with 1 unknown code",), 2)
     assert await store.read(lambda tx: section(tx, 2)) == Rows()
+
+
+async def test_a_correction_during_a_load_is_not_overwritten(store):
+    between = [correction(10)]
+
+    async def write(unit):
+        if between:
+            await load(store, between.pop(), now=NOW + timedelta(seconds=1))
+        return await store.write(unit)
+
+    await load(SimpleNamespace(read=store.read, write=write), oxycodone(30))
+    assert await strengths(store, PACKAGE) == ["10 mg"]
+    await take_back(store, PRODUCT)
+    assert await strengths(store, PACKAGE) == ["30 mg"]
