@@ -181,8 +181,10 @@ def _with_species(findings: list[Finding], code: str, animal_name: str) -> list[
 
 
 def _placeholders(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:
+    names = {position: fields[position].strip().upper() for position in positions}
+    is_nameless = all(name in PLACEHOLDERS for name in names.values())
     return [
         Finding("R27", f"{segment}{position:02}")
-        for position in positions
-        if fields[position].strip().upper() in PLACEHOLDERS
+        for position, name in names.items()
+        if name in PLACEHOLDERS and (name != "NA" or is_nameless)  # Na is a Korean and a Chinese name
     ]

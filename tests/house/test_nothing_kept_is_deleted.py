@@ -28,6 +28,8 @@ MADE_ANEW = frozenset(
     }
 )  # fmt: skip
 """Tables that are computed from others. They may be computed again."""
+LOADED = frozenset({"covered_drugs", "drugs", "unmonitored_products"})
+"""Tables that are loaded from files. Examples and reverted corrections leave them."""
 APPEND_ONLY = frozenset({"audit", "operator_acts", "origins", "terms", "terms_acceptances"})
 """Tables whose rows never change. The rows of histories and versions never change, either."""
 
@@ -52,7 +54,7 @@ def test_rule_62_only_the_machinery_s_own_memory_is_deleted(engine: Engine) -> N
     """Every other table keeps its rows, also one that is made tomorrow."""
     deleted = {(name, table) for name, one in statements(engine).items() for table in _DELETES.findall(one.sql)}
     assert {table for _, table in deleted} >= {"inbox", "outbox"}
-    assert {(name, table) for name, table in deleted if table not in MAY_GO | MADE_ANEW} == set()
+    assert {(name, table) for name, table in deleted if table not in MAY_GO | MADE_ANEW | LOADED} == set()
 
 
 @pytest.mark.parametrize("engine", ["sqlite", "postgres"])
@@ -85,7 +87,7 @@ async def test_rule_62_sqlite_itself_finds_no_other_deletion(tmp_path: Path) -> 
         for one in statements("sqlite").values():
             connection.execute(f"EXPLAIN {one.sql}", [None] * len(one.parameters)).fetchall()
     assert ("deletes", "inbox") in acts
-    assert {table for act, table in acts if act == "deletes"} <= MAY_GO | MADE_ANEW
+    assert {table for act, table in acts if act == "deletes"} <= MAY_GO | MADE_ANEW | LOADED
     assert not any(is_append_only(table) for act, table in acts if act == "changes")
     assert not any(act == "drops" for act, _ in acts)
 

@@ -97,6 +97,7 @@ CASES: Sequence[tuple[str, Mapping[str, str], Faults]] = [
     ("R26-human", {"PAT20": "01", "PAT23": "Rex"}, {("R26", W, "PAT23")}),
     ("R09-upc", {"DSP07": "02", "DSP08": "012345678905"}, {("R09", W, "DSP07")}),
     ("R27-unknown", {"PAT07": "Unknown"}, {("R27", W, "PAT07")}),
+    ("R27-na-na", {"PAT07": "NA", "PAT08": "NA"}, {("R27", W, "PAT07"), ("R27", W, "PAT08")}),
     ("R27-test", {"PAT08": "TEST"}, {("R27", W, "PAT08")}),
     ("two-segments", {"PAT14": "", "PRE06": ""}, {("R14", E, "PAT14"), ("R14", E, "PRE06")}),
 ]
@@ -130,6 +131,7 @@ GOOD_CASES: Sequence[tuple[str, Mapping[str, str]]] = [
     ("abroad", {"PAT12": "", "PAT14": "", "PAT15": "", "PAT16": "", "PAT22": "Canada"}),
     ("nine-digit-zip", {"PAT16": "061031234"}),
     ("animal", {"PAT20": "02", "PAT23": "Rex"}),
+    ("surname-na", {"PAT07": "Na"}),
     ("no-animal", {"PAT20": "", "PAT23": "n/a"}),
     ("no-additional-information", {"AIR04": "", "AIR05": "", "AIR06": ""}),
     ("leap-day", {"PAT18": "20000229"}),
