@@ -68,6 +68,7 @@ class _Wanted:
     add: tuple[int, ...]
     html: Path | None
     json: bool
+    animal: Animal | None = None
 
 
 @app.default
@@ -105,12 +106,12 @@ async def patient(
     """
     if to_on is not None and from_on is None:
         raise WrongUse("--to-on needs --from-on.")
+    wanted = _Wanted(_numbers(choose, "--choose"), _numbers(add, "--add"), html, json, _animal(animal, animal_born))
     facts = {
         "on_behalf_of": on_behalf_of or None, "reason": reason or None, "case_number": case_number or None,
-        "date_of_death": died, "period": _period(from_on, to_on), "animal": _animal(animal, animal_born),
+        "date_of_death": died, "period": _period(from_on, to_on), "animal": wanted.animal,
     }  # fmt: skip
     criteria = _criteria(last, first, born, zip_code, middle, gender)
-    wanted = _Wanted(_numbers(choose, "--choose"), _numbers(add, "--add"), html, json)
 
     async def ask(client: HistoryClient) -> int:
         return await _show_patient(client, await client.request(criteria, **facts), criteria, wanted)
@@ -271,10 +272,11 @@ async def _show_patient(client: HistoryClient, answer: HistoryAnswer, criteria: 
         if not set(wanted.add) <= {one.no for one in similar_to(answer.report, answer.persons)}:
             raise WrongUse("The report names no similar person with a number of --add. Ask without it first.")
         answer = await client.choose(wanted.add)
+    answer = answer.model_copy(update={"animal": answer.animal or wanted.animal})
     if wanted.json:
         print_json(answer.model_dump(mode="json", exclude_none=True))
     elif answer.report is not None:
-        _show(answer.report, answer.persons)
+        _show(answer.report, answer.persons, answer.animal)
     elif answer.outcome != "choose":
         _say_why(answer, criteria)
     if answer.outcome == "choose":
@@ -322,14 +324,16 @@ def _read_choice(listed: tuple[ListedPerson, ...]) -> tuple[int, ...]:
 
 def _say_why(answer: HistoryAnswer, criteria: Criteria) -> None:
     asked = f"{criteria.first_name} {criteria.last_name}, born {inline(criteria.date_of_birth)}"
+    if answer.animal is not None:
+        asked = f"an animal of {asked}"
     say(f"Nobody found for {asked}." if answer.outcome == "no-data" else f"There is no report for {asked}.")
     if answer.text:
         say_folded(answer.text)
 
 
-def _show(report: HistoryReport, listed: Sequence[ListedPerson]) -> None:
+def _show(report: HistoryReport, listed: Sequence[ListedPerson], animal: Animal | None) -> None:
     """Print the summary of the page, then the fills as a table, and who looked."""
-    for line in report_summary(report, listed).splitlines():
+    for line in report_summary(report, listed, animal).splitlines():
         say_folded(line.lstrip(), indent=line[: len(line) - len(line.lstrip())], rest=" " * 16) if line else say()
     say()
     shown = view(report)

@@ -10,7 +10,7 @@ from typing import Final
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
-from messages.history import Criteria
+from messages.history import Animal, Criteria
 from messages.history_report import HistoryAnswer, HistoryReport, ListedPerson
 from workers.history_page import assessments, fills, gaps, wording
 from workers.history_page.timeline import DAY, percent
@@ -59,15 +59,15 @@ def _environment() -> Environment:
     return environment
 
 
-def report_page(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> str:
-    """Return the report as an HTML page. ``listed`` are the persons that its answer names."""
-    return _environment().get_template("report.html").render(v=view(report, listed), r=report)
+def report_page(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
+    """Return the report as an HTML page. ``listed`` and ``animal`` are what its answer says beside it."""
+    return _environment().get_template("report.html").render(v=view(report, listed), r=report, animal=animal)
 
 
 def answer_page(answer: HistoryAnswer, criteria: Criteria, account: str) -> str:
     """Return any answer as an HTML page: the report, a list of persons without drugs, or how to find the patient."""
     if answer.report is not None:
-        return report_page(answer.report, answer.persons)
+        return report_page(answer.report, answer.persons, answer.animal)
     title = _TITLES.get(answer.outcome, "There is no report")
     return _environment().get_template("search.html").render(a=answer, c=criteria, account=account, title=title)
 
@@ -80,12 +80,18 @@ def _differences(one: ListedPerson, criteria: Criteria) -> str:
         for name, shown in names.items()
         if str(getattr(one, name)).casefold() != str(getattr(criteria, name)).casefold()
     ]
-    return " and ".join(found) or "middle name, sex or ZIP code"
+    other = "middle name, sex or ZIP code" if one.animal_name is None else "animal or owner"
+    return " and ".join(found) or other
 
 
-def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> str:
+def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
     """Return the top of the page as text: the patient, what is active, and what to look at."""
-    page = _environment().get_template("summary.html").render(v=view(report, listed), r=report).replace("\n", " ")
+    page = (
+        _environment()
+        .get_template("summary.html")
+        .render(v=view(report, listed), r=report, animal=animal)
+        .replace("\n", " ")
+    )
     person, _, notes = page.partition("<ul")
     notes = _LABEL.sub(lambda label: f"\n{_SIGNS.get(label[1], '') + label[2]:<{_INDENT}}", notes)
     person = person.replace(" <span>", ", <span>", 1)

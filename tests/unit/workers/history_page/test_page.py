@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 
-from messages.history import Criteria, Period
+from messages.history import Animal, Criteria, Period
 from messages.history_report import (
     Assessment,
     Caution,
     Fill,
+    HistoryAnswer,
     HistoryReport,
     Identity,
     Indicator,
@@ -23,7 +24,7 @@ from messages.history_report import (
     Summary,
     Thresholds,
 )
-from workers.history_page.page import report_page, report_summary
+from workers.history_page.page import answer_page, report_page, report_summary
 from workers.history_page.wording import phone, readable, span
 
 TODAY = date(2026, 12, 7)
@@ -212,11 +213,23 @@ def test_an_animal_is_not_shown_as_its_owner():
     ]
 
 
+def test_an_animal_without_fills_says_nothing_about_its_owner():
+    rex, made = Animal(name="Rex"), report()
+    assert report_summary(made, animal=rex).startswith("Rex, an animal\nAsked for under Robin Example")
+    nobody = HistoryAnswer(message_id="m", request_id="r", outcome="no-data", text="No fills.", animal=rex)
+    assert "Rex, an animal of Robin Example" in answer_page(nobody, made.criteria, "ADA")
+
+
+def test_a_time_that_begins_with_the_period_may_be_longer():
+    high = Indicator(rule="daily_mme", day=report().period.from_on, last_day=TODAY, value=95, threshold=90, fills=(1,))
+    assert "since 8 December 2025 or earlier" in report_summary(report(fill(1, 5, **OXYCODONE), indicators=(high,)))
+
+
 def test_rule_85_similar_persons_are_named_also_beside_a_report_without_fills():
     made = report(fill(1, 60, **OXYCODONE))
     with_fills = report_summary(changed(made, patient=changed(made.patient, similar=(Similar(**BILL),))))
     for shown in (with_fills, report_summary(report(), [ListedPerson(**BILL)])):
-        assert "Bill Example, born 31 Jan 1980, sex unknown, Avon. To add those fills, choose person 1." in shown
+        assert "Bill Example, born 31 Jan 1980, sex unknown, Avon. If so, choose person 1 to add those fills." in shown
         assert ("Nothing in this report." in shown, "●" in shown) == (True, False)
 
 
