@@ -28,6 +28,7 @@ async def test_no_label_covers_another():
         *(fill(100 + no, no * 9, **OXYCODONE, **days(-no * 9, 2 - no * 9)) for no in range(30)),
         *(fill(no, 1, **ALPRAZOLAM, **days(no * 30 - 40, no * 30 - 11)) for no in range(1, 6)),
         *(fill(10 + no, no * 20, **UNKNOWN, **days(-no * 20, 4 - no * 20)) for no in range(15)),
+        fill(30, 3, drug="Codeine/acetaminophen/butalbital/caffeine", strength="30/325/50/40 mg"),
     ]
     async with browser() as opened:
         page = await opened.new_page()
