@@ -14,6 +14,18 @@ from messages.files.text import decode
 _SUFFIXES: Final = frozenset(
     {"jr", "sr", "ii", "iii", "iv", "2nd", "3rd", "4th", "junior", "senior", "esq", "md", "phd"}
 )
+_GENERATIONS: Final = {
+    "sr": 1,
+    "senior": 1,
+    "jr": 2,
+    "junior": 2,
+    "ii": 2,
+    "2nd": 2,
+    "iii": 3,
+    "3rd": 3,
+    "iv": 4,
+    "4th": 4,
+}
 _PARTICLES: Final = frozenset({"o", "d"})  # O'Brien, D'Angelo: a leading one belongs to the name behind it
 _LETTERS: Final = str.maketrans({"ø": "o", "đ": "d", "ł": "l", "æ": "ae", "œ": "oe", "ð": "d", "þ": "th", "ı": "i"})
 _APOSTROPHES: Final = str.maketrans("", "", "'’‘ʼ`´")
@@ -66,6 +78,12 @@ def main_words(text: str) -> tuple[str, ...]:
 def all_words(text: str) -> tuple[str, ...]:
     """Return the words of a name without case and accents. Initials and suffixes stay."""
     return tuple(_words(repaired(text)))
+
+
+@lru_cache(maxsize=1024)
+def generation_of(name: str) -> int:
+    """Return what the suffix behind a name says: 1 for Sr., 2 for Jr., and so on; 0 without one."""
+    return max((_GENERATIONS.get(word, 0) for word in _words(name)[1:]), default=0)
 
 
 def sounds_of(last_name: str, first_name: str) -> str:

@@ -343,6 +343,7 @@ class HistoryAnswer(Shown):
     criteria: Criteria | None = None
     """With ``no-data``: what was searched for (rule 87)."""
     animal: Animal | None = None
+    """The animal that was searched for in vain, or whose report this is. A report without fills does not say so itself."""
     requests: tuple[ListedRequest, ...] | None = None
     """A page of requests, newest first."""
     proposals: tuple[Proposal, ...] | None = None

@@ -29,6 +29,13 @@ def read_original(text: str) -> Original:
     return value
 
 
+def patient_text(text: str) -> str:
+    """Return a part of a record that has all fields of the patient. Records in which it is equal need to be read only once."""
+    is_json = text.startswith("{")
+    end = text.find('"prescriber":', text.find('"patient":')) if is_json else text.rfind(f"DSP{text[3:4]}")
+    return text[:end] if end > 0 else text
+
+
 def read_ingredients(text: str) -> list[Original]:
     """Return the fields of each ingredient of a compound, such as ``CDI04``."""
     if text.startswith("{"):

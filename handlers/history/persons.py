@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from handlers.patient_keys import KEY_DIGITS
-from handlers.reviews.namesakes import Entry, Traits, by_animal, entries_in, evidence_of_namesakes, namesakes
+from handlers.reviews.namesakes import Entry, Traits, by_animal, differing, entries_in, evidence_of_namesakes, namesakes
 from handlers.reviews.patient_identity import PatientLookup, concerned_by
 from store.contract import Row, Transaction
 from store.history import fills
@@ -103,7 +103,7 @@ async def owned_by(tx: Transaction, people: Collection[str], born_on: Collection
         return Owned(keys, keys)
     unread = (await fills.unread(tx, born_on, from_on=date.min, to_on=date.max)).rows if born_on else ()
     entries = entries_of(people, await known_under(tx, keys, unread))
-    ids = {*people, *(name for one in {one[1:4]: one for one in entries}.values() for name in one.ids)}
+    ids = {*people, *(name for one in differing(entries) for name in one.ids)}
     return Owned({one.key for one in entries}, ids, {one.record for one in entries})
 
 

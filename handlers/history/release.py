@@ -13,7 +13,7 @@ from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Done, Refuse
 from handlers.patient_keys import Person, key_and_part, patient_key
 from handlers.reviews.reviews import key_without_sex
-from messages.history import Criteria
+from messages.history import Animal, Criteria
 from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, Similar
 from store.accounts import accounts
 from store.history import releases, requests
@@ -31,6 +31,7 @@ async def release(
     *,
     born_on: Collection[str] = (),
     listed: str = "",
+    animal: Animal | None = None,
 ) -> Done:
     """Answer with the history of these persons. For prescribers it counts as a review (rules 85, 88, 105).
 
@@ -48,7 +49,7 @@ async def release(
         return await answer(context, request.request_id, "error", text=too_many.text)
     await count_review(context, asker, patient_ids, also_key="" if similar else _key_without_sex(report.patient))
     beside = similar if report.patient is None else ()
-    return await send_report(context, asker, request, report, patient_ids, listed=listed, similar=beside)
+    return await send_report(context, asker, request, report, patient_ids, listed=listed, similar=beside, animal=animal)
 
 
 def _key_without_sex(patient: ReportedPatient | None) -> str:
@@ -90,6 +91,7 @@ async def send_report(
     *,
     listed: str = "",
     similar: tuple[ListedPerson, ...] = (),
+    animal: Animal | None = None,
 ) -> Done:
     """Store that the user got these patients' fills, and answer with the report (rules 104, 109)."""
     state = "collected" if asker.sees == "investigator" else "complete"
@@ -98,7 +100,7 @@ async def send_report(
     await note_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
     record = request.subject or " ".join(patient_ids)
     return await answer(
-        context, request.request_id, "complete", record=record, report=report, text=text, persons=similar
+        context, request.request_id, "complete", record=record, report=report, text=text, persons=similar, animal=animal
     )
 
 

@@ -13,6 +13,7 @@ from handlers.history.answers import answer, answer_again, public_key, sealed_an
 from handlers.history.permission import Asker, check_case, check_may_ask, check_may_copy, reader_of
 from handlers.history.release import count_review, keys_without_fills, release
 from handlers.history.search import LISTED_MAX, Match, Search
+from handlers.names import all_words
 from handlers.outcomes import Done, Refuse
 from handlers.patient_keys import key_and_part
 from handlers.registry import handles
@@ -131,7 +132,14 @@ async def _release(
         listed.setdefault(patient_id, one.model_copy(update={"no": len(listed) + 1}))
         for patient_id, one in [*similar.items()][:LISTED_MAX]
     ]
-    return await release(context, asker, request, people, shown, born_on=born_on, listed=_list_text(listed))
+    pets = [listed[one].animal_name for one in people if one in listed]
+    pets += [search.known[one].entries[0].traits.animal for one in people if one in search.known]
+    animal = next(
+        (Animal(name=" ".join(all_words(name)).upper()[:50] or None) for name in pets if name is not None), None
+    )
+    return await release(
+        context, asker, request, people, shown, born_on=born_on, listed=_list_text(listed), animal=animal
+    )
 
 
 @handles(HistoryPersonChosen, private_answer=sealed_answer)

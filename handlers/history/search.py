@@ -22,12 +22,13 @@ from handlers.history.matching import (
     street_of,
 )
 from handlers.history.persons import Known, entries_of, known_under
-from handlers.names import repaired, sounds_of
+from handlers.names import generation_of, repaired, sounds_of
 from handlers.patient_keys import KEY_DIGITS, part_of, short_zip
 from handlers.reviews.namesakes import (
     Entry,
     animal_in,
-    entry_in,
+    differing,
+    entries_in,
     evidence_of_namesakes,
     is_other_middle_name,
     middle_words,
@@ -197,7 +198,7 @@ class Search:
             scored += [(False, points(wanted, other), other) for other in others if may_be_related(wanted, other)]
         own_clues = {mark for mark in marks if " " not in mark}
         holders = [one.holder for one in await clues.holders(self.tx, own_clues)] if own_clues else []
-        new = (entry_in(row) for rows in self._unread.values() for row in rows) if own_clues else ()
+        new = differing(entries_in(row for rows in self._unread.values() for row in rows)) if own_clues else ()
         holders += [one.key for one in new if own_clues & clues_of(one)]
         await self._read([*holders, *(one.patient_key for *_, one in _best(scored))])
 
@@ -221,7 +222,7 @@ def _in_order(found: Iterable[Match]) -> list[Match]:
 
 
 def _forms_of(entries: Iterable[Entry]) -> set[Identity]:
-    return {identity_in(one.row, one.key) for one in {tuple(one.row[6:12]): one for one in entries}.values()}
+    return {identity_in(one.row, one.key) for one in differing(entries)}
 
 
 def _may_have(middle: Sequence[str], one: Known) -> bool:
@@ -233,12 +234,11 @@ def _may_have(middle: Sequence[str], one: Known) -> bool:
 
 def _marks(entries: Iterable[Entry]) -> set[str]:
     """Return what two records of one person may have in common besides the names: clues, and the street with the birth date."""
-    written = {(*one[1:4], one.original("PAT12"), one.original("PAT17")): one for one in entries}
     marks = set()
-    for (_, zip_code, _, address, _), one in written.items():
+    for one in differing(entries):
         marks |= clues_of(one)
-        if street := street_of(address):
-            marks.add(f"{one.row['patient_born_on']} {zip_code[:3]} {street}")
+        if street := street_of(one.original("PAT12")):
+            marks.add(f"{one.row['patient_born_on']} {one.zip[:3]} {street}")
     return marks
 
 
@@ -250,7 +250,9 @@ def _may_be_one_animal(one: Entry, other: Entry) -> bool:
 
 def _match(one: Known, form: Identity, score: float, *, is_exact: bool) -> Match:
     newest = one.entries[-1]
-    middle = max(reversed(one.entries), key=lambda entry: len("".join(entry.traits.middle)))
+    middle = max(differing(reversed(one.entries)), key=lambda entry: len("".join(entry.traits.middle)))
+    if newest.traits.generation and not generation_of(form.last_name):  # it may be all that differs in a list
+        form = form._replace(last_name=f"{form.last_name} {newest.original('PAT11').upper()}".strip())
     return Match(
         one.patient_id,
         form,

@@ -13,8 +13,8 @@ from functools import lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from handlers.dispensing.originals import Original, read_original
-from handlers.names import all_words, repaired
+from handlers.dispensing.originals import Original, patient_text, read_original
+from handlers.names import all_words, generation_of, repaired
 from handlers.patient_keys import Person, is_animal, part_of, patient_key, short_zip
 from messages.asap.fields import PLACEHOLDERS, species_of
 from store.contract import Row
@@ -43,17 +43,18 @@ class Traits(NamedTuple):
     middle: tuple[str, ...] = ()
     numbers: tuple[Number, ...] = ()
     animal: str | None = None
+    generation: int = 0
 
     def id_under(self, key: str, zip_code: str = "") -> str:
         """Return the id of the patient with these traits."""
-        numbers = (text for number in self.numbers for text in number)
+        numbers = [str(self.generation), *(text for number in self.numbers for text in number)]
         return key + part_of(
             key, zip_code, " ".join(self.middle), *numbers, "-" if self.animal is None else self.animal
         )
 
 
 class Entry(NamedTuple):
-    """A stored record, with what it says about its patient."""
+    """A stored record, with what it says about its patient. Only the patient's fields of ``original`` are this record's."""
 
     row: Row
     key: str
@@ -93,17 +94,26 @@ def entry_in(row: Row) -> Entry:
             numbers = tuple(
                 sorted({*numbers, *_numbers(row["dispenser"], original("PAT04"), original("PAT05"), second)})
             )
-        traits = Traits(middle_words(original("PAT09")), numbers)
+        traits = Traits(
+            middle_words(original("PAT09")), numbers, None, generation_of(f"{person.last_name} {original('PAT11')}")
+        )
     return Entry(row, patient_key(person), short_zip(person.zip), traits, original)
 
 
 def entries_in(rows: Iterable[Row]) -> list[Entry]:
     """Return each record once, oldest first. Of two rows of one record, the later one counts."""
-    return sorted({one.record: one for one in map(entry_in, rows)}.values(), key=_age)
+    read: dict[tuple[object, ...], Entry] = {}
+    found = {}
+    for row in rows:
+        written = row["dispenser"], row[6:12], patient_text(row["original"])
+        first = read.get(written) or read.setdefault(written, entry_in(row))
+        found[row["filled_on"], row[:6]] = Entry(row, *first[1:])
+    return [found[record] for record in sorted(found)]
 
 
-def _age(one: Entry) -> tuple[str, RecordKey]:
-    return one.row["filled_on"], one.record
+def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
+    """Return one of each set of records that say the same about their patient."""
+    return {one.original: one for one in entries}.values()
 
 
 def animal_in(species: str, original: Original) -> str | None:
@@ -138,6 +148,8 @@ def is_other_middle_name(one: Sequence[str], other: Sequence[str]) -> bool:
 def contradictions(one: Traits, other: Traits) -> set[str]:
     """Return the facts that cannot be those of one person."""
     found = {"different middle names"} if is_other_middle_name(one.middle, other.middle) else set()
+    if one.generation and other.generation and one.generation != other.generation:
+        found.add("different suffixes")
     others = set(other.numbers) - set(one.numbers)
     if any(mine[:2] == theirs[:2] for mine in set(one.numbers) - set(other.numbers) for theirs in others):
         found.add("different identity numbers")
@@ -165,7 +177,7 @@ def namesakes(entries: Sequence[Entry]) -> list[Group]:
 
 def _persons(written: Iterable[Traits]) -> tuple[list[list[Traits]], set[Traits]]:
     """Return the traits of each person, and those that fit several. The most complete ones are placed first."""
-    in_order = sorted(written, key=lambda one: (-len(one.numbers), -len("".join(one.middle)), one))
+    in_order = sorted(written, key=lambda one: (-len(one.numbers), -len("".join(one.middle)), -one.generation, one))
     persons: list[list[Traits]] = []
     rest = []
     for one in in_order:

@@ -90,6 +90,12 @@ async def test_a_declined_proposal_makes_one_person_until_another_appears(office
     assert len(await proposals(office)) == 1
 
 
+async def test_father_and_son_under_one_birth_date_are_a_choice(office):
+    for suffix in ("Sr.", "JR"):
+        await office.fills(*MARIA, patient={"suffix": suffix})
+    assert {one.last_name for one in (await office.ask("ADA", *MARIA)).persons} == {"OLMEDO SR.", "OLMEDO JR"}
+
+
 async def test_an_identity_number_places_a_record_without_a_middle_name(office):
     await office.fills(*MARIA, patient={"middle_name": "ANN"} | LICENSE)
     await office.fills(*MARIA, patient={"middle_name": "ROSE"} | STAMFORD)
@@ -167,7 +173,7 @@ async def test_each_animal_is_a_patient_of_its_own(office, is_read):
     rex = (await office.ask("ADA", *MARIA, gender="M", animal=Animal(name="Rex"))).report
     assert (len(rex.fills), rex.patient.animal_name, rex.patient.similar) == (2, "REX", ())
     tom = await office.ask("ADA", *MARIA, animal=Animal(name="Tom", date_of_birth=date(2019, 4, 1)))
-    assert len(tom.report.fills) == 4
+    assert (len(tom.report.fills), tom.animal) == (4, Animal())
     listed = await office.ask("ADA", *MARIA, animal=Animal())
     assert {one.animal_name for one in listed.persons} == {"REX", "LUNA"}
     assert (await office.ask("ADA", *MARIA, animal=Animal(name="Bello"))).outcome == "choose"
