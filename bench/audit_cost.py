@@ -31,6 +31,7 @@ from store.operations.audit import Keys
 from store.sqlite import open_sqlite
 from workers.consuming.attempt import Attempt
 from workers.consuming.processor import Processor
+from workers.factory import use_patient_secret
 from workers.runtime import logs
 
 BATCH = 250
@@ -47,6 +48,7 @@ async def measured(batches: Sequence[Sequence[Envelope]], *, audited: bool) -> f
     with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(1) as threads:
         store = await open_sqlite(Path(folder) / "pmp.db")
         await store.migrate()
+        await use_patient_secret(store)
         programme = Programme(
             Policy(),
             Vault({}),

@@ -17,6 +17,7 @@ from unittest.mock import patch
 
 import structlog
 
+from handlers.patient_keys import use_secret
 from handlers.reviews import backlog
 from messages.errors import StoreAway
 from store.contract import Store
@@ -138,5 +139,6 @@ async def _main(seeds: range) -> int:
 
 
 if __name__ == "__main__":
+    use_secret("")
     first = int(sys.argv[2]) if len(sys.argv) > 2 else 0
     raise SystemExit(asyncio.run(_main(range(first, first + int(sys.argv[1])))))

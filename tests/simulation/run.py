@@ -15,7 +15,7 @@ from pathlib import Path
 from pydantic import SecretStr
 
 from handlers.dispensing.drugs import read_drugs
-from handlers.reviews.patient_identity import key_of
+from handlers.reviews.patient_identity import key_of, use_secret
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.dispensing import drugs
@@ -63,6 +63,7 @@ async def simulate(settings: Settings, say: Say, *, log: Path, days: int, seed: 
         postgres: use a new PostgreSQL database instead of a SQLite file.
     """
     script, cast = expect(days, seed)
+    use_secret("")  # the model needs the ids before there is a store
     ids = {one.last_name: key_of(one.named) for one in cast.patients}
     say(
         f"This simulation plays {days} days of a small state in a few minutes: {len(script.lines):,} messages (seed {seed})."

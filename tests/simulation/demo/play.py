@@ -67,6 +67,7 @@ async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, fol
         await demo.play(tell_day(size, today), files_at=(today, FILES_AT))
         result = await _result(site, store, demo)
         await load_drugs(store, factory.now())  # the model of this day knows no drugs
+        await factory.use_patient_secret(store)
         projection = TreatmentsProjection(store, factory.programme_of(site), factory.now, "demo")
         while not await projection.is_done():  # the scheduler does this; the demo has none
             await projection.run_once()

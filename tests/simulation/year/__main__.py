@@ -31,6 +31,7 @@ async def play(
         where = await stack.enter_async_context(own_postgres(say)) if postgres else str(Path(folder) / "pmp.db")
         store = await stack.enter_async_context(factory.open_store(load_settings(store=where)))
         await store.migrate()
+        await factory.use_patient_secret(store)
         year = Year(store, Story(patients, prescribers, seed))
         await year.live()
         before = await year.tables()
