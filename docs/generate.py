@@ -24,7 +24,7 @@ from messages.message import kinds
 from messages.ticket import TicketOpened
 from notifier.catalogue import catalogue
 from workers.cli.commands import COMMANDS, EXITS
-from workers.setting_descriptions import fields, shown
+from workers.settings.descriptions import fields, shown
 from workers.specifications import asyncapi, openapi
 from workers.web.guide.problems import problems
 

@@ -24,7 +24,7 @@ from workers.broker.findings import Finding
 from workers.broker.management import Management, vhost_of
 from workers.broker.topology import plan
 from workers.settings import Settings
-from workers.verified_tls import postgres_tls
+from workers.settings.verified_tls import postgres_tls
 
 if TYPE_CHECKING:
     from notifier.render import Renderer

@@ -14,7 +14,7 @@ from docs.generate import TABLES, outdated
 from handlers.needs import HELP
 from tests.house.test_tree import ROOT, committed
 from workers.cli.commands import COMMANDS
-from workers.setting_descriptions import fields
+from workers.settings.descriptions import fields
 from workers.web.console.app import ROUTES
 from workers.web.guide.problems import problems
 

@@ -31,8 +31,8 @@ from tests.helpers.console import site_of
 from workers.broker.topology import plan
 from workers.cli.app import _app
 from workers.runtime import metrics
-from workers.setting_descriptions import shown
 from workers.settings import Settings
+from workers.settings.descriptions import shown
 from workers.specifications import openapi
 from workers.web import health
 from workers.web.console.app import console_app

@@ -25,10 +25,10 @@ from workers.factory import now, open_store, operator_of, use_patient_secret
 from workers.local.site_file import running_site
 from workers.operator_actions import Action, Decision, Extra
 from workers.runtime import logs
-from workers.setting_descriptions import described
-from workers.setting_sources import strange
-from workers.setting_warnings import cautions
 from workers.settings import Settings, load_settings
+from workers.settings.descriptions import described
+from workers.settings.sources import strange
+from workers.settings.warnings import cautions
 
 GOOD, AT_FAULT, USAGE, AWAY, CONFIGURATION = 0, 1, 2, 69, 78
 BUG = 70

@@ -19,7 +19,7 @@ from messages.files.archives import ArchiveLimits, Member, members_of
 from messages.files.text import lines_of
 from workers.cli.files import read
 from workers.cli.output import Bar, hint, print_json, progress_bar, say
-from workers.verified_tls import refuse_unverified_address
+from workers.settings.verified_tls import refuse_unverified_address
 
 LIMITS: Final = ArchiveLimits(bytes_max=400 * 1024 * 1024)
 """Five times the unpacked directory of 2019."""

@@ -19,7 +19,7 @@ from workers.cli.app import AsJson, WrongUse, own_settings, site_settings, warn
 from workers.cli.output import hint, print_json, print_list, say
 from workers.factory import now
 from workers.local.site_file import running_site
-from workers.setting_descriptions import described
+from workers.settings.descriptions import described
 
 
 def settings(*, json: AsJson = False) -> None:

@@ -29,8 +29,8 @@ from workers.local.rabbitmq import private_rabbitmq
 from workers.local.sample_account import add_test_account
 from workers.local.site_file import LOCAL, site_file
 from workers.runtime.process import migrated
-from workers.setting_descriptions import masked
 from workers.settings import Settings
+from workers.settings.descriptions import masked
 from workers.web.role import new_link
 
 Server = TypeVar("Server")

@@ -17,7 +17,8 @@ from workers.consuming.processor import Processor
 from workers.consuming.rehearsal import Rehearsal, rehearse
 from workers.factory import now, open_store
 from workers.settings import Settings
-from workers.verified_tls import refuse_unverified_address
+from workers.settings.verified_tls import refuse_unverified_address
+from workers.settings.web import Right
 from workers.web.console.app import console_app
 from workers.web.console.guard import is_loopback
 from workers.web.console.sessions import RIGHTS, Sessions
@@ -27,7 +28,6 @@ from workers.web.fhir.front import fhir
 from workers.web.health import health_app
 from workers.web.serve import bound, serve
 from workers.web.snapshot import Snapshots
-from workers.web_settings import Right
 
 
 @asynccontextmanager

@@ -14,9 +14,9 @@ from packaging.utils import canonicalize_name
 
 from handlers.secrets import new_private_key
 from tests.helpers.site import SEALING_KEY
-from workers.setting_descriptions import described
-from workers.setting_sources import strange
 from workers.settings import load_settings
+from workers.settings.descriptions import described
+from workers.settings.sources import strange
 
 ROOT = Path(__file__).parents[3]
 PINNED = re.compile(r"^([\w.-]+)==(\S+)", re.MULTILINE)

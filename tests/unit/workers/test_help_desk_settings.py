@@ -8,8 +8,8 @@ import pytest
 
 from messages.errors import Misconfigured
 from workers.factory import programme_of
-from workers.setting_descriptions import described
 from workers.settings import load_settings
+from workers.settings.descriptions import described
 
 
 def test_each_target_is_a_variable_and_the_others_stay(monkeypatch: pytest.MonkeyPatch) -> None:

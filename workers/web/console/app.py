@@ -13,10 +13,10 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from messages.errors import PmpError
+from workers.settings.web import Right
 from workers.web.console import failures, messages, now, outgoing, programme, schedule, shown
 from workers.web.console.guard import Guard
 from workers.web.console.visit import Handler, Site, guarded, signed_in, signed_out
-from workers.web_settings import Right
 
 ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("GET", "/", "look", now.now_page),

@@ -17,8 +17,8 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from workers.runtime.logs import places
+from workers.settings.web import Right, WebSettings
 from workers.web.console.visit import Site, signed_in, signed_out
-from workers.web_settings import Right, WebSettings
 
 log = structlog.get_logger("pmp.web")
 

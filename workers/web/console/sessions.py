@@ -10,8 +10,8 @@ from typing import Final, get_args
 
 from store.contract import Store
 from store.operations import sign_ins
+from workers.settings.web import Right
 from workers.web.console.shown import Shown
-from workers.web_settings import Right
 
 RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
 

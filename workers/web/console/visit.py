@@ -21,11 +21,11 @@ from workers.broker.findings import Finding
 from workers.consuming.rehearsal import Rehearsal
 from workers.operator_actions import Decision
 from workers.settings import Settings
+from workers.settings.web import Right
 from workers.web.console import shown
 from workers.web.console.sessions import Session, Sessions
 from workers.web.console.shown import Shown
 from workers.web.snapshot import Snapshots
-from workers.web_settings import Right
 
 _FORM_BYTES_MAX = 64 * 1024
 WHY_BYTES_MAX: Final = 500

@@ -14,8 +14,8 @@ from handlers.secrets import SealingKey, Vault
 from notifier.catalogue import catalogue
 from notifier.folder import read_folder
 from tests.unit.workers.cli.filled_store import Pmp
-from workers.setting_descriptions import masked
 from workers.settings import load_settings
+from workers.settings.descriptions import masked
 
 
 def by_name(pmp: Pmp) -> dict[str, dict[str, str]]:

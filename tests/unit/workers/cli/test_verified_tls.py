@@ -9,7 +9,7 @@ import pytest
 
 from messages.errors import Misconfigured
 from tests.unit.workers.cli.filled_store import Pmp
-from workers.verified_tls import postgres_tls
+from workers.settings.verified_tls import postgres_tls
 
 OTHER_MACHINE = [
     ("AMQP_URL", "amqp://a:s3cret@broker/pmp", "amqps://"),

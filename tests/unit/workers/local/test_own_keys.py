@@ -14,8 +14,8 @@ from tests.helpers.site import SEALING_KEY
 from workers import factory
 from workers.local.site_file import running_site
 from workers.local.up import with_own_keys
-from workers.setting_warnings import cautions
 from workers.settings import load_settings
+from workers.settings.warnings import cautions
 
 
 @pytest.fixture(autouse=True)

@@ -24,12 +24,12 @@ from tests.helpers.web import Browser
 from tests.unit.workers.cli.filled_store import SECRET, fill, message
 from tests.unit.workers.processing import Bench, bench, threads, ticket
 from workers.settings import load_settings
+from workers.settings.web import Right
 from workers.web.console import shown
 from workers.web.console.app import ROUTES, console_app
 from workers.web.console.sessions import RIGHTS
 from workers.web.console.visit import Site
 from workers.web.role import new_link
-from workers.web_settings import Right
 
 __all__ = ["bench", "threads"]  # fixtures
 BUG = Reason("handler_failed", "Handling failed 5 times, last with KeyError.", place="handlers/a.py:88 recorded")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
-from workers.settings import Settings
+from workers.settings.model import Settings
 
 _MADE_UP = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
 

@@ -22,9 +22,9 @@ from messages.errors import Misconfigured
 from messages.message import Group
 from store.contract import is_postgres
 from store.operations.audit import Keys
-from workers.setting_sources import Variables, fault_text, settings_file
-from workers.verified_tls import refuse_unverified, refuse_unverified_address
-from workers.web_settings import WebSettings
+from workers.settings.sources import Variables, fault_text, settings_file
+from workers.settings.verified_tls import refuse_unverified, refuse_unverified_address
+from workers.settings.web import WebSettings
 
 _AUDIT_KEY_CHARS_MIN = 16
 """A person with access to the database could guess a shorter key."""

@@ -12,9 +12,9 @@ from pydantic.fields import FieldInfo
 from pydantic_core import to_jsonable_python
 
 from handlers.policy import Policy
-from workers.setting_sources import Origin, origin, read_file, settings_file
-from workers.settings import Settings
-from workers.web_settings import WebSettings
+from workers.settings.model import Settings
+from workers.settings.sources import Origin, origin, read_file, settings_file
+from workers.settings.web import WebSettings
 
 _URLS = ("amqp_url", "management_url", "store")
 _SECRETS = (*_URLS, "smtp_password", "oidc_client_secret", "sealing_keys", "report_keys", "audit_key", "audit_keys")
