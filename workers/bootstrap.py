@@ -24,8 +24,8 @@ from store.contract import Store
 from store.messaging.dead_letters import Reason
 from store.messaging.recipients import RecipientRules
 from store.operations import audit
-from workers.broker.amqp_frames import Delivered
 from workers.broker.connection import kind_of, refuse_wrong_login, to_envelope
+from workers.broker.delivery_buffer import Delivered
 from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, plan, queues_of
 from workers.consuming.attempt import Attempt, Dead

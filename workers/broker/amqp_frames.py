@@ -5,29 +5,26 @@ small message. Here all deliveries of a chunk are read at once, without ``await`
 transport factory. The layouts are those of AMQP 0-9-1 (2.3.5 frames, 4.2.6 content, 1.8.3.13 basic.deliver).
 
 This module also limits the memory that messages use. Of a body above its kind's limit only the size, the digest and the beginning
-are kept. ``DeliveryBuffer`` writes bodies to the disk when it holds too many bytes: AMQP's prefetch counts messages only.
+are kept.
 """
 
 from __future__ import annotations
 
 import asyncio
-import errno
 import hashlib
-import os
 import struct
-import tempfile
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import lru_cache
-from typing import IO, Any, NamedTuple, SupportsIndex
+from typing import Any, SupportsIndex
 
 from aiormq import TransportFactory
 from pamqp import decode
 from yarl import URL
 
 from messages.envelope import BEGINNING_BYTES, Whole
+from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 
 _FRAME = struct.Struct(">BHI").unpack_from  # type, channel, size
 _DELIVER = (60).to_bytes(2, "big") * 2  # class basic, method deliver
@@ -40,27 +37,11 @@ _FRAME_END = 0xCE
 _FRAME_BYTES_MIN = 8
 _HEARTBEAT = bytes((_BEAT, 0, 0, 0, 0, 0, 0, _FRAME_END))
 _HELD_BYTES = 2**16  # The same limit for unread bytes as in asyncio.
-_SMALL_BYTES = 4096  # Smaller bodies stay in memory. 500 of them take 2 MB.
-_SLOT_BYTES = 2**28  # More than any body. The unused part takes no disk space.
 _BEAT_SECONDS = 1.0  # Without frames aiormq closes the connection after three heartbeats. Each takes at least a second.
 _MILLISECONDS_FROM = 0xFFFFFFFF  # A higher number must be milliseconds, which some clients send.
 
 
-class Delivered(NamedTuple):
-    """One message as RabbitMQ sent it. Properties that the sender left out are missing."""
-
-    tag: int
-    redelivered: bool
-    routing_key: str
-    properties: Mapping[str, Any]
-    body: bytes
-    whole: Whole | None = None
-    """Size and digest of a body that was too large. Then ``body`` has only its beginning."""
-
-
 Take = Callable[[Delivered], None]
-BodyBytesMax = Callable[[Mapping[str, Any], str], int]
-"""Returns the size of the largest body to keep, from the message's properties and routing key."""
 
 
 @dataclass(slots=True)
@@ -254,67 +235,6 @@ def properties_of(data: bytes) -> Mapping[str, Any]:
     except (IndexError, struct.error):
         pass
     return found
-
-
-class DeliveryBuffer(asyncio.Queue[Delivered]):
-    """Holds the deliveries of one connection from their arrival to their acknowledgement.
-
-    The bodies in memory have at most ``held_bytes_max``, and one body more. Further bodies wait in an unnamed file, which ends
-    with the process. The connection cannot pause instead, because RabbitMQ closes it after 30 seconds.
-    """
-
-    def __init__(self, held_bytes_max: int, body_bytes_max: BodyBytesMax | None = None) -> None:
-        super().__init__()
-        self.body_bytes_max = body_bytes_max
-        self._held_bytes, self._held_bytes_max = 0, held_bytes_max
-        self._file: IO[bytes] | None = None
-        self._on_disk: dict[int, tuple[int, int]] = {}
-        """The slot in the file and the size, by delivery tag."""
-        self._slots_free: list[int] = []
-        self._is_closed = False
-
-    def take(self, one: Delivered) -> None:
-        """Add a delivery."""
-        if self._is_closed:
-            return
-        if self._held_bytes > self._held_bytes_max and len(one.body) > _SMALL_BYTES:
-            with suppress(OSError):  # the disk is full, so the body stays in memory
-                self._write(one)
-                one = one._replace(body=b"")
-        self._held_bytes += len(one.body)
-        self.put_nowait(one)
-
-    def release(self, batch: Iterable[Delivered]) -> None:
-        """Remove acknowledged messages."""
-        for one in batch:
-            self._held_bytes -= len(one.body)
-            self.task_done()
-
-    def close(self) -> None:
-        """Close the file and ignore further deliveries. The broker delivers them again."""
-        self._is_closed = True
-        if self._file is not None:
-            self._file.close()
-
-    def _get(self) -> Delivered:
-        """Return the next message with its body. ``get`` and ``get_nowait`` call this."""
-        one: Delivered = super()._get()
-        if one.tag not in self._on_disk:
-            return one
-        assert self._file is not None
-        slot, size = self._on_disk.pop(one.tag)
-        self._slots_free.append(slot)
-        self._held_bytes += size
-        return one._replace(body=os.pread(self._file.fileno(), size, slot * _SLOT_BYTES))
-
-    def _write(self, one: Delivered) -> None:
-        if self._file is None:
-            self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - stays open as long as the connection
-        slot = self._slots_free[-1] if self._slots_free else len(self._on_disk)
-        if os.pwrite(self._file.fileno(), one.body, slot * _SLOT_BYTES) < len(one.body):
-            raise OSError(errno.ENOSPC, "Only a part was written.")
-        del self._slots_free[-1:]  # only now: a slot that could not be written stays free
-        self._on_disk[one.tag] = slot, len(one.body)
 
 
 class BufferedTransport(TransportFactory):

@@ -19,7 +19,8 @@ from yarl import URL
 
 from messages.envelope import JSON, UNKNOWN_SENDER, Envelope, Whole, digest_of
 from messages.errors import BrokerAway, Misconfigured
-from workers.broker.amqp_frames import BufferedTransport, Delivered, DeliveryBuffer
+from workers.broker.amqp_frames import BufferedTransport
+from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 
 _HEARTBEAT_SECONDS = 15  # three missing heartbeats close a connection; the URL may set another time (?heartbeat=30)
 _NO_HEADERS: Mapping[str, Any] = {}

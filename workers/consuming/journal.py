@@ -17,8 +17,8 @@ from aio_pika.exceptions import PublishError
 
 from messages.envelope import Envelope
 from store.messaging import inbox
-from workers.broker.amqp_frames import Delivered
 from workers.broker.connection import connected, kind_of, to_envelope
+from workers.broker.delivery_buffer import Delivered
 from workers.broker.topology import JOURNAL
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine

@@ -19,8 +19,8 @@ from aiormq.abc import AbstractChannel, DeliveredMessage
 
 from messages.codec import unpacked_size
 from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
-from workers.broker.amqp_frames import BodyBytesMax, Delivered, DeliveryBuffer
 from workers.broker.connection import as_broker_away, open_connection
+from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 from workers.runtime.service_loop import Failures
 
 log = structlog.get_logger("pmp.consumer")

@@ -14,7 +14,7 @@ from starlette.staticfiles import StaticFiles
 
 from messages.errors import PmpError
 from workers.settings.web import Right
-from workers.web.console import failures, messages, now, outgoing, programme, schedule, shown
+from workers.web.console import actions, broker, failures, messages, now, outgoing, pauses, reporting, schedule, shown
 from workers.web.console.guard import Guard
 from workers.web.console.visit import Handler, Site, guarded, signed_in, signed_out
 
@@ -31,13 +31,13 @@ ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("POST", "/find", "look", messages.find),
     ("GET", "/outgoing", "look", outgoing.outgoing_page),
     ("POST", "/outgoing", "act", outgoing.decide),
-    ("GET", "/reporting", "look", programme.reporting_page),
+    ("GET", "/reporting", "look", reporting.reporting_page),
     ("GET", "/schedule", "look", schedule.schedule_page),
     ("POST", "/schedule", "act", schedule.decide),
-    ("GET", "/broker", "look", programme.broker_page),
-    ("POST", "/broker", "act", programme.examine),
-    ("POST", "/pause", "act", programme.pause),
-    ("GET", "/actions", "look", programme.actions_page),
+    ("GET", "/broker", "look", broker.broker_page),
+    ("POST", "/broker", "act", broker.examine),
+    ("POST", "/pause", "act", pauses.pause),
+    ("GET", "/actions", "look", actions.actions_page),
 )
 
 

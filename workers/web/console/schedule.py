@@ -14,7 +14,7 @@ from store.operations.overview import LastRun
 from workers.operator_actions import run_sweep
 from workers.scheduling.scheduler import Scheduler
 from workers.web.console import shown
-from workers.web.console.programme import pause
+from workers.web.console.pauses import pause
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit
 

@@ -1,0 +1,50 @@
+"""The page Actions."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starlette.responses import Response
+
+from store.contract import Row, as_moment
+from store.operations import overview
+from workers.web.console import shown
+from workers.web.console.shown import Shown
+from workers.web.console.visit import Visit
+
+_ACTS_MAX: Final = 200
+
+
+async def actions_page(visit: Visit) -> Response:
+    """Show what operators did and why."""
+    rows = await visit.site.store.read(lambda tx: overview.newest_acts(tx, most=_ACTS_MAX))
+    lines: list[tuple[Row, int]] = []
+    for row in rows:
+        if lines and _is_same(lines[-1][0], row):
+            lines[-1] = (lines[-1][0], lines[-1][1] + 1)
+        else:
+            lines.append((row, 1))
+    proof = (await visit.site.snapshots.latest()).status.proof
+    return await visit.page(
+        "actions", "Actions of operators",
+        proved=visit.ago(proof.ended_at) if proof and proof.heads else None,
+        faults=shown.counted(proof.faults, "fault") if proof and proof.faults else None,
+        rows=[
+            {
+                "at": visit.at(as_moment(row["acted_at"])),
+                "operator": shown.words(row["operator"]),
+                "act": Shown(row["act"]),
+                "object": shown.words(row["object"]) if number == 1 else shown.counted(number, "time"),
+                "why": shown.words(row["why"]),
+            }
+            for row, number in lines
+        ],
+    )  # fmt: skip
+
+
+def _is_same(one: Row, other: Row) -> bool:
+    """Return whether two lines are parts of one bulk action: the same act with the same reason in the same minute."""
+    return (
+        all(one[name] == other[name] for name in ("act", "operator", "why"))
+        and one["acted_at"][:16] == other["acted_at"][:16]
+    )

@@ -1,0 +1,42 @@
+"""The page Reporting."""
+
+from __future__ import annotations
+
+from starlette.responses import Response
+
+from handlers.dispensing.deadlines import Overdue, overdue
+from store.contract import Transaction
+from store.dispensing import dispensers, submissions
+from workers.web.console import shown
+from workers.web.console.shown import Shown
+from workers.web.console.visit import Visit
+
+
+async def reporting_page(visit: Visit) -> Response:
+    """Show which pharmacies have not reported."""
+    policy = visit.site.programme.policy
+    today = policy.local_date(visit.now)
+
+    async def unit(tx: Transaction) -> tuple[int, int, list[Overdue]]:
+        late = [one async for page in overdue(tx, today, policy) for one in page]
+        return await dispensers.count_reporting(tx), await submissions.count_open_errors(tx), late
+
+    number, errors, late = await visit.site.store.read(unit)
+    title = f"{shown.counted(len(late), 'pharmacy', 'pharmacies')} overdue" if late else "All pharmacies have reported"
+    return await visit.page(
+        "reporting", title if number else "No pharmacy is registered",
+        note=Shown(f"{today:%A, %-d %B}: {number - len(late):,} of {number:,} have reported."),
+        errors=shown.counted(errors, "record") if errors else None,
+        rows=[
+            {
+                "name": shown.words(one.name),
+                "number": Shown(one.dea or one.ncpdp or one.npi),
+                "missing": Shown(f"{one.missing_from:%-d %b}"),
+                "due": Shown(f"{one.due_on:%-d %b}"),
+                "days": one.business_days,
+                "phone": Shown(one.contact_phone),
+                "contact": shown.words(one.contact_email),
+            }
+            for one in sorted(late, key=lambda one: (-one.business_days, one.name))
+        ],
+    )  # fmt: skip
