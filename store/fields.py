@@ -7,20 +7,20 @@ from dataclasses import fields
 from datetime import date, datetime
 from functools import cache
 from types import MappingProxyType
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, get_type_hints
 
-from store.contract import Row, Value, as_moment, as_text
+from store.contract import Row, Value, as_moment, moment_or_none, text_or_none
 from store.statements import statements
 
 T = TypeVar("T")
 
-_READERS: Final[Mapping[str, Callable[[Any], object]]] = MappingProxyType(
+_READERS: Final[Mapping[object, Callable[[Any], object]]] = MappingProxyType(
     {
-        "datetime": as_moment,
-        "datetime | None": lambda text: as_moment(text) if text else None,
-        "date": date.fromisoformat,
-        "date | None": lambda text: date.fromisoformat(text) if text else None,
-        "bool": bool,
+        datetime: as_moment,
+        datetime | None: lambda text: moment_or_none(text or None),
+        date: date.fromisoformat,
+        date | None: lambda text: date.fromisoformat(text) if text else None,
+        bool: bool,
     }
 )
 """How to read a column, by the type of its field. All other values stay as they are."""
@@ -42,8 +42,8 @@ def _field(name: str, objects: tuple[object, ...]) -> object:
 
 
 def _stored(value: Any) -> Value:
-    if isinstance(value, datetime):
-        return as_text(value)
+    if value is None or isinstance(value, datetime):
+        return text_or_none(value)
     return value.isoformat() if isinstance(value, date) else value
 
 
@@ -55,4 +55,5 @@ def read(kind: type[T], row: Row, **more: object) -> T:
 
 @cache
 def _fields_of(kind: type[Any]) -> tuple[tuple[str, Callable[[Any], object]], ...]:
-    return tuple((one.name, _READERS.get(str(one.type), lambda value: value)) for one in fields(kind))
+    types = get_type_hints(kind)
+    return tuple((one.name, _READERS.get(types[one.name], lambda value: value)) for one in fields(kind))
