@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import replace
@@ -52,6 +52,8 @@ log = structlog.get_logger("pmp")
 
 Role = Literal["worker", "relay", "scheduler", "web"]
 ROLES: tuple[Role, ...] = ("worker", "relay", "scheduler", "web")
+_Serve = Callable[..., Coroutine[None, None, None]]
+"""``run_until_stopped`` with the signals of this process."""
 _SLOW = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
 _SLOW_PREFETCH = 16
 """For files, passwords and histories: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s. So answers
@@ -85,14 +87,10 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         stack.enter_context(_signals(stopping))
         if "worker" in roles or "relay" in roles:
             await refuse_wrong_login(settings.amqp_url.get_secret_value())
-        if "worker" in roles:
-            if not processor.programme.publishers:
-                raise Misconfigured("Nobody may send messages. Set PMP_PUBLISHERS to the broker users and their kinds.")
-            await refuse_bad_topology(settings)
         watchdog = stack.enter_context(Watchdog(settings.handler_seconds))
         failures = Failures(store, now, settings.machine)
         serve = partial(run_until_stopped, wake_signal=wake_signal, stopping=stopping, failures=failures)
-        consumers = consumers_of(settings, processor, watchdog) if "worker" in roles else []
+        consumers = await _worker_consumers(settings, processor, watchdog) if "worker" in roles else []
         pauses = Pauses(store, consumers)
         await pauses.run_once()
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
@@ -100,14 +98,7 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         if renderer is not None:
             tasks += await _relay_tasks(settings, processor, renderer, watchdog, serve, stack, pauses)
         if "scheduler" in roles:
-            scheduler = Scheduler(
-                store, processor.programme, now, settings.machine, wake_signal.send, lambda: pauses.parts
-            )
-            tasks.append(asyncio.create_task(scheduler.run(stopping)))
-            projection = TreatmentsProjection(store, processor.programme, now, settings.machine)
-            tasks.append(asyncio.create_task(serve("treatments", projection.run_once, poll_seconds=5.0)))
-            proof = NightlyProof(store, settings.programme, now, settings.machine, stopping)
-            tasks.append(asyncio.create_task(serve("proof", proof.run_once, wake_signal=None, poll_seconds=60.0)))
+            tasks += _scheduler_tasks(settings, processor, serve, stopping, pauses)
 
         def consuming() -> Mapping[str, bool]:
             return {one.queue: one.consuming.is_set() for one in consumers}
@@ -198,12 +189,33 @@ def _checked(renderer: Renderer) -> Renderer:
     return renderer
 
 
+async def _worker_consumers(settings: Settings, processor: Processor, watchdog: Watchdog) -> list[QueueConsumer]:
+    if not processor.programme.publishers:
+        raise Misconfigured("Nobody may send messages. Set PMP_PUBLISHERS to the broker users and their kinds.")
+    await refuse_bad_topology(settings)
+    return consumers_of(settings, processor, watchdog)
+
+
+def _scheduler_tasks(
+    settings: Settings, processor: Processor, serve: _Serve, stopping: asyncio.Event, pauses: Pauses
+) -> list[asyncio.Task[None]]:
+    store, programme = processor.store, processor.programme
+    scheduler = Scheduler(store, programme, now, settings.machine, processor.wake, lambda: pauses.parts)
+    projection = TreatmentsProjection(store, programme, now, settings.machine)
+    proof = NightlyProof(store, settings.programme, now, settings.machine, stopping)
+    return [
+        asyncio.create_task(scheduler.run(stopping)),
+        asyncio.create_task(serve("treatments", projection.run_once, poll_seconds=5.0)),
+        asyncio.create_task(serve("proof", proof.run_once, wake_signal=None, poll_seconds=60.0)),
+    ]
+
+
 async def _relay_tasks(
     settings: Settings,
     processor: Processor,
     renderer: Renderer,
     watchdog: Watchdog,
-    serve: Callable[[str, Callable[[], Awaitable[int]]], Coroutine[None, None, None]],
+    serve: _Serve,
     stack: AsyncExitStack,
     pauses: Pauses,
 ) -> list[asyncio.Task[None]]:
