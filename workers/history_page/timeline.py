@@ -55,10 +55,15 @@ class Scale:
         days = [date(year, month, 1) for year in range(self.first.year, self.last.year + 1) for month in range(1, 13)]
         return [day for day in days if self.first <= day <= self.last]
 
+    def years(self, today: date) -> list[date]:
+        """Return the first day of the chart, and each New Year's Day until today."""
+        return [self.first, *(date(year, 1, 1) for year in range(self.first.year + 1, today.year + 1))]
+
     def headings(self, today: date) -> list[Label]:
         """Return "today", the years, and below them the months."""
         now = [Label("today", self.at(today + DAY), "end", 13).inside()] if today <= self.last else []
-        years = [*(day for day in self.months() if day.month == 1 and day != self.first), self.first]
+        first, *later = self.years(self.last)
+        years = [*later, first]
         months = [Label(f"{day:%b}", self.at(day), "start", 31) for day in self.months()]
         if self.first.day != 1:
             months.append(Label(f"{self.first.day} {self.first:%b}", 0, "start", 31))

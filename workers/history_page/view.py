@@ -17,6 +17,7 @@ from messages.history_report import (
     Pharmacy,
     Prescriber,
     Similar,
+    Thresholds,
 )
 from workers.history_page.fills import has_unknown_mme, remarks
 from workers.history_page.gaps import LatePharmacy, cautions_of, has_mme, late_pharmacies, similar_to
@@ -113,13 +114,13 @@ class View:
     rows: Sequence[Row]
     is_clinical: bool
     findings: Sequence[Finding]
-    cautions: Sequence[Caution]
-    similar: Sequence[Similar | ListedPerson]
     late: Sequence[LatePharmacy]
     scale: Scale
     steps: Sequence[Step]
     both: Sequence[Run]
     lanes: Sequence[Lane]
+    cautions: Sequence[Caution] = ()
+    similar: Sequence[Similar | ListedPerson] = ()
 
     @property
     def is_current(self) -> bool:
@@ -228,6 +229,33 @@ class View:
     def is_active(self, fill: Fill) -> bool:
         """Return whether the patient still has some of this supply."""
         return fill.ends_on >= self.today
+
+    # Release 0.1.0 offered these four. They count only what is known, so the page uses ``assessment`` instead.
+
+    @property
+    def peak(self) -> Step:
+        """Return the highest daily amount."""
+        return max(self.steps, key=lambda step: step.mme)
+
+    @property
+    def has_opioid(self) -> bool:
+        """Return whether there is a daily amount to draw."""
+        return any(step.mme or step.is_unknown for step in self.steps)
+
+    @property
+    def crossed(self) -> set[str]:
+        """Return the rules whose thresholds were reached."""
+        return {finding.indicator.rule for finding in self.findings}
+
+    def most(self, thresholds: Thresholds) -> tuple[int, int]:
+        """Return the most prescribers and the most pharmacies within the days of the threshold."""
+        window, most = thresholds.window_days * DAY, (0, 0)
+        fills = [row.fill for row in self.rows]
+        for last in {fill.filled_on for fill in fills}:
+            among = [fill for fill in fills if last - window < fill.filled_on <= last]
+            counts = len({fill.prescriber for fill in among}), len({fill.pharmacy for fill in among})
+            most = max(most[0], counts[0]), max(most[1], counts[1])
+        return most
 
 
 def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:

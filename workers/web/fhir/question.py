@@ -87,6 +87,10 @@ class Person(Resource):
         return bool(marks) and _HUMAN.isdisjoint(one.code for concept in species for one in concept.coding)
 
 
+Owner = Patient = Person
+"""The names of release 0.1.0."""
+
+
 class Identifier(Resource):
     """An Identifier."""
 
