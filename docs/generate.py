@@ -1,11 +1,10 @@
-"""Write the tables in `docs/` and the files in `deploy/api/` from the code. Run `make docs`.
+"""Write the tables in `docs/`, the files in `deploy/api/` and the models' samples from the code. Run `make docs`.
 
 With `--check` it only names the files that are out of date.
 """
 
 from __future__ import annotations
 
-import inspect
 import json
 import re
 import sys
@@ -13,7 +12,6 @@ import tomllib
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from handlers.help_desk import tickets
 from handlers.lists.owners import READERS
 from handlers.lists.reading import readable
 from handlers.needs import HELP
@@ -21,12 +19,12 @@ from handlers.policy import Policy
 from handlers.registry import handlers
 from handlers.sweeps import ChoreSweep, IntervalSweep, Sweep, sweeps
 from messages.message import kinds
-from messages.ticket import TicketOpened
+from messages.problems import problems
+from messages.samples import sample_of
 from notifier.catalogue import catalogue
 from workers.cli.commands import COMMANDS, EXITS
 from workers.settings.descriptions import fields, shown
 from workers.specifications import asyncapi, openapi
-from workers.web.guide.problems import problems
 
 ROOT = Path(__file__).resolve().parents[1]
 _BLOCK = re.compile(r"(<!-- table: ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)
@@ -66,7 +64,8 @@ def outdated() -> list[tuple[Path, str]]:
         path: _BLOCK.sub(lambda block: block[1] + TABLES[block[2]]() + block[3], text) for path, text in texts.items()
     }
     renewed |= _api_files()
-    return [(path, text) for path, text in renewed.items() if text != path.read_text("utf-8")]
+    renewed |= {ROOT / f"messages/samples/{kind}.json": sample_of(one) for kind, one in kinds().items() if one.sample}
+    return [(path, text) for path, text in renewed.items() if not path.exists() or text != path.read_text("utf-8")]
 
 
 def _api_files() -> dict[Path, str]:
@@ -176,11 +175,6 @@ def _needs() -> str:
     return "\n".join(entries)
 
 
-def _source(example: Callable[..., object]) -> str:
-    """Return the source of a class or function, so that an example in a document is always the real code."""
-    return f"```python\n{inspect.getsource(example)}```\n"
-
-
 TABLES: dict[str, Callable[[], str]] = {
     "kinds": _kinds,
     "lists": _lists,
@@ -191,8 +185,6 @@ TABLES: dict[str, Callable[[], str]] = {
     "sweeps": _sweeps,
     "emails": _emails,
     "refusals": _refusals,
-    "example-model": lambda: _source(TicketOpened),
-    "example-handler": lambda: _source(tickets.opened),
 }
 
 if __name__ == "__main__":

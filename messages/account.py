@@ -6,7 +6,21 @@ from typing import Literal
 
 from pydantic import model_validator
 
-from messages.message import Day, Email, Line, Message, Moment, PersonName, Prose, Reference, Sealed, ShortLine, person
+from messages.message import (
+    Day,
+    Email,
+    Line,
+    Message,
+    Moment,
+    PersonName,
+    Prose,
+    Reference,
+    Sealed,
+    ShortLine,
+    codes,
+    person,
+    publishes,
+)
 
 Ground = Literal["agreement_breach", "policy_breach", "not_cooperating", "credential_lost", "other"]
 """The reason why an administrator takes access away (rule 20)."""
@@ -27,6 +41,7 @@ class FromUser(Message):
     builds_on = "account_id"
     about = "account_id"
     acted_by = person(account_id="account_holders")
+    refusals = codes("account_unknown")
 
     account_id: Reference
 
@@ -37,6 +52,7 @@ class FromAdministrator(Message):
     builds_on = "account_id"
     about = "account_id"
     acted_by = person(administrator="administrators")
+    refusals = codes("account_unknown", "not_an_administrator")
 
     account_id: Reference
     administrator: Email
@@ -48,15 +64,23 @@ class AccountLoginAttempted(FromAddress):
     The workers check the password, count failures and answer (rules 34–37).
     """
 
+    refusals = codes("expired", "locked", "not_active", "password_not_readable", "wrong")
+    events = publishes("account.locked")
+
     password: Sealed
 
 
 class AccountLoginSucceeded(FromAddress):
     """Someone logged in at a portal that checks passwords itself (rule 34)."""
 
+    refusals = codes("expired", "locked", "not_active", "wrong")
+
 
 class AccountLoginFailed(FromAddress):
     """A login failed at a portal that checks passwords itself (rule 37)."""
+
+    refusals = codes("locked", "wrong")
+    events = publishes("account.locked")
 
 
 class AccountPasswordResetRequested(FromAddress):
@@ -65,12 +89,20 @@ class AccountPasswordResetRequested(FromAddress):
     The answer is the same for known and unknown addresses.
     """
 
+    refusals = codes("too_many_requests")
+    events = publishes("account.password_reset_requested")
+
 
 class AccountPasswordReset(Message):
     """Someone set a new password through a link (rules 36 and 38)."""
 
     about = "reset_id"
     acted_by = person(reset_id="account_holders")
+    refusals = codes(
+        "link_not_valid", "password_not_readable", "password_too_common", "password_too_weak", "password_unchanged",
+        "token_not_readable",
+    )  # fmt: skip
+    events = publishes("account.password_set")
 
     reset_id: Reference
     token: Sealed
@@ -79,6 +111,12 @@ class AccountPasswordReset(Message):
 
 class AccountPasswordSet(FromUser):
     """A user set a new password (rules 30, 31 and 38)."""
+
+    refusals = codes(
+        "account_closed", "password_not_readable", "password_too_common", "password_too_weak", "password_unchanged",
+        "superseded",
+    )  # fmt: skip
+    events = publishes("account.password_set")
 
     password: Sealed
     set_at: Moment | None = None
@@ -89,6 +127,9 @@ class AccountProfileChanged(FromUser):
 
     Fields without a value stay as they are. A user who reports the end of the employment or role is no longer eligible.
     """
+
+    refusals = codes("account_closed")
+    events = publishes("account.eligibility_in_question", "account.profile_changed")
 
     first_name: PersonName | None = None
     last_name: PersonName | None = None
@@ -108,12 +149,16 @@ class AccountProfileChanged(FromUser):
 class AccountEligibilityKept(FromAdministrator):
     """An administrator checked a reported change and keeps the account (rule 22)."""
 
+    refusals = codes("nothing_to_look_at")
+
 
 class AccountEmailChangeRequested(FromUser):
     """A user asks to change the account's e-mail address (rule 22).
 
     The new address takes effect when the user opens the link that is sent to it.
     """
+
+    refusals = codes("account_closed", "address_in_use", "address_unchanged")
 
     new_email: Email
 
@@ -123,6 +168,8 @@ class AccountEmailChangeConfirmed(Message):
 
     about = "change_id"
     acted_by = person(change_id="account_holders")
+    refusals = codes("account_closed", "address_in_use", "address_unchanged", "link_not_valid", "token_not_readable")
+    events = publishes("account.email_changed")
 
     change_id: Reference
     token: Sealed
@@ -134,6 +181,9 @@ class AccountSuspended(FromAdministrator):
     The suspension ends at the start of the date ``until``. Without a date it lasts until an administrator ends it.
     """
 
+    refusals = codes("not_possible", "until_is_past")
+    events = publishes("account.suspended")
+
     ground: Ground
     reason: Prose | None = None
     until: Day | None = None
@@ -142,6 +192,9 @@ class AccountSuspended(FromAdministrator):
 class AccountRevoked(FromAdministrator):
     """An administrator revokes an account (rule 20)."""
 
+    refusals = codes("not_possible")
+    events = publishes("account.revoked")
+
     ground: Ground
     reason: Prose | None = None
 
@@ -149,12 +202,18 @@ class AccountRevoked(FromAdministrator):
 class AccountDeactivated(FromAdministrator):
     """An administrator deactivates an account that is no longer needed (rule 20)."""
 
+    refusals = codes("not_possible")
+    events = publishes("account.deactivated")
+
     ground: Literal["on_request", "left_profession", "not_eligible", "other"]
     reason: Prose | None = None
 
 
 class AccountReinstated(FromAdministrator):
     """An administrator gives access back to an account (rule 20)."""
+
+    refusals = codes("address_in_use", "credential_lapsed", "not_possible")
+    events = publishes("account.reinstated")
 
     reason: Prose | None = None
 
@@ -164,6 +223,8 @@ class AccountTermsPublished(Message):
 
     about = "version"
     acted_by = person(administrator="administrators")
+    refusals = codes("not_an_administrator", "version_exists")
+    events = publishes("account.terms_published")
 
     version: ShortLine
     effective_on: Day
@@ -172,6 +233,8 @@ class AccountTermsPublished(Message):
 
 class AccountTermsAccepted(FromUser):
     """A user accepted a version of the terms of use (rule 26)."""
+
+    refusals = codes("terms_unknown")
 
     version: ShortLine
     accepted_at: Moment

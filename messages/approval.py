@@ -6,7 +6,20 @@ from typing import Annotated, Literal
 
 from pydantic import model_validator
 
-from messages.message import Day, Email, Items, Line, Message, Part, Prose, Reference, ShortLine, person
+from messages.message import (
+    Day,
+    Email,
+    Items,
+    Line,
+    Message,
+    Part,
+    Prose,
+    Reference,
+    ShortLine,
+    codes,
+    person,
+    publishes,
+)
 
 Deficiency = Literal["signature", "completeness", "legibility", "expired", "other"]
 
@@ -17,6 +30,7 @@ class FromAdministrator(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(administrator="administrators")
+    refusals = codes("not_an_administrator", "not_pending", "own_registration", "registration_unknown")
 
     registration_id: Reference
     administrator: Email
@@ -28,6 +42,8 @@ class ApprovalSupervisorDecided(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(supervisor="supervisors")
+    refusals = codes("not_a_supervisor", "not_pending", "nothing_asked", "registration_unknown", "supervisor_unknown")
+    events = publishes("approval.supervisor_decided")
 
     registration_id: Reference
     supervisor: Email
@@ -37,6 +53,9 @@ class ApprovalSupervisorDecided(Message):
 
 class ApprovalDocumentJudged(FromAdministrator):
     """An administrator accepted a document or named its deficiencies (rule 4)."""
+
+    refusals = codes("document_unknown", "not_ready")
+    events = publishes("approval.document_judged")
 
     document_id: Reference
     verdict: Literal["accepted", "deficient"]
@@ -51,6 +70,11 @@ class ApprovalDocumentJudged(FromAdministrator):
 
 class ApprovalAdministratorDecided(FromAdministrator):
     """An administrator approves or rejects a registration, or asks a question (rule 6)."""
+
+    refusals = codes("not_ready")
+    events = publishes(
+        "account.approved", "account.suspended", "registration.information_wanted", "registration.rejected"
+    )
 
     decision: Literal["approve", "reject", "want_information"]
     reason: Prose | None = None
@@ -77,6 +101,8 @@ class ApprovalAgencyListReceived(Message):
 
     about = "agency"
     acted_by = person(administrator="administrators")
+    refusals = codes("in_the_future", "not_an_administrator", "superseded")
+    events = publishes("approval.agency_list_received")
 
     agency: Line
     official_name: Line
@@ -89,6 +115,9 @@ class ApprovalAgencyListReceived(Message):
 class ApprovalTrainingCompleted(FromAdministrator):
     """An applicant or user completed the 30-minute training in person (rule 8)."""
 
+    refusals = codes("already_trained", "in_the_future")
+    events = publishes("approval.training_completed")
+
     trained_on: Day
 
 
@@ -98,6 +127,11 @@ class ApprovalAdminAuthorised(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(programme_manager="administrators")
+    refusals = codes(
+        "not_an_administrator", "not_needed", "not_pending", "not_the_programme_manager", "own_registration",
+        "registration_unknown",
+    )  # fmt: skip
+    events = publishes("approval.admin_authorised")
 
     registration_id: Reference
     programme_manager: Email

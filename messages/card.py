@@ -7,7 +7,7 @@ from typing import Annotated
 from pydantic import StringConstraints
 
 from messages.history import AnswerKey
-from messages.message import Day, Items, Message, Moment, Part, Reference, person
+from messages.message import Day, Items, Message, Moment, Part, Reference, codes, person
 
 CardNumber = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$")]
 """A number as it is on the card. Comparisons ignore case, spaces and dashes."""
@@ -36,6 +36,7 @@ class CardChecked(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes("account_not_active", "no_cards", "no_reply_to", "not_valid", "too_old")
 
     request_id: Reference
     requester: Reference

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from messages.message import Email, Line, Message, Prose, Reference, ShortLine, person
+from messages.message import Email, Line, Message, Prose, Reference, ShortLine, codes, person, publishes
 
 What = Literal["unauthorised_use", "suspected_misuse", "policy_violation"]
 Finding = Literal["substantiated", "unsubstantiated", "unfounded"]
@@ -19,6 +19,7 @@ class FromAdministrator(Message):
     builds_on = "case_id"
     about = "case_id"
     acted_by = person(actor="administrators")
+    refusals = codes("case_unknown", "not_an_administrator")
 
     case_id: Reference
     actor: Email
@@ -29,6 +30,8 @@ class ConductReported(Message):
 
     about = "case_id"
     acted_by = person(reporter_email="anyone")
+    refusals = codes("case_exists")
+    events = publishes("conduct.reported")
 
     case_id: Reference
     what: What
@@ -40,6 +43,9 @@ class ConductReported(Message):
 
 class ConductReferred(FromAdministrator):
     """An administrator referred a misconduct case to an agency (rule 64)."""
+
+    refusals = codes("case_closed")
+    events = publishes("conduct.referred")
 
     agency: Line
     agency_email: Email
@@ -54,6 +60,9 @@ class ConductNoted(FromAdministrator):
 
 class ConductOutcomeRecorded(FromAdministrator):
     """An administrator recorded the outcome of a misconduct case and closed it (rule 25)."""
+
+    refusals = codes("case_closed")
+    events = publishes("conduct.outcome_recorded")
 
     outcome: Finding
     text: Prose | None = None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from messages.message import Email, Items, Message, Prose, person
+from messages.message import Email, Items, Message, Prose, codes, person, publishes
 
 
 class DelegateLinked(Message):
@@ -15,6 +15,8 @@ class DelegateLinked(Message):
 
     about = "delegate"
     acted_by = person(delegate="account_holders", supervisor="supervisors")
+    refusals = codes("already_linked", "delegate_unknown", "not_a_delegate", "not_a_supervisor", "supervisor_unknown")
+    events = publishes("delegate.linked")
 
     delegate: Email
     supervisor: Email
@@ -26,6 +28,8 @@ class DelegateDecided(Message):
 
     about = "delegate"
     acted_by = person(supervisor="supervisors")
+    refusals = codes("delegate_unknown", "not_a_delegate", "not_a_supervisor", "nothing_asked", "supervisor_unknown")
+    events = publishes("delegate.decided")
 
     delegate: Email
     supervisor: Email
@@ -38,6 +42,8 @@ class DelegateUnlinked(Message):
 
     about = "delegate"
     acted_by = person(delegate="account_holders", supervisor="supervisors")
+    refusals = codes("account_unknown", "not_linked")
+    events = publishes("delegate.unlinked")
 
     delegate: Email
     supervisor: Email
@@ -50,6 +56,8 @@ class DelegateConfirmed(Message):
 
     about = "supervisor"
     acted_by = person(supervisor="supervisors")
+    refusals = codes("not_a_supervisor", "roster_differs", "supervisor_unknown")
+    events = publishes("delegate.confirmed")
 
     supervisor: Email
     delegates: Annotated[tuple[Email, ...], Items(500)]

@@ -14,6 +14,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
+from messages.asap.severities import RECORD_CHECKS
 from messages.dispensation_details import (
     Additional,
     Asap,
@@ -28,13 +29,18 @@ from messages.dispensation_details import (
 )
 from messages.envelope import ASAP
 from messages.list import Mark
-from messages.message import Day, Items, Message, Moment, Part, Reference
+from messages.message import Day, Items, Message, Moment, Part, Reference, codes, publishes
 
 
 class DispensationFileSubmitted(Message):
     """A sender submits an ASAP file as it is."""
 
     content_type: ClassVar[str] = ASAP
+    refusals = codes(
+        "dispenser_unknown", "file_failed", "nothing_stored", "partly_stored", "test_file", "zero_report_refused"
+    )
+    events = publishes("submission.processed")
+
     body: bytes
     file_name: str = ""
 
@@ -121,6 +127,8 @@ class Record(Part):
 class DispensationRecordSubmitted(Message, Record):
     """A sender submits one dispensing record in JSON."""
 
+    refusals = codes("dispenser_unknown", *RECORD_CHECKS)
+
     @property
     def record(self) -> object:
         """Return the dispenser's number. The audit trail has no prescription numbers, because they point to a patient."""
@@ -136,6 +144,8 @@ class DispensationRecordsSubmitted(Message):
     """
 
     about = "transaction"
+    refusals = codes("dispenser_unknown", "file_failed", "nothing_stored", "partly_stored")
+    events = publishes("submission.processed")
 
     transaction: Reference
     created_at: Moment | None = None
@@ -149,6 +159,7 @@ class DispensationListRequested(Message):
     """
 
     about = "list"
+    refusals = codes("not_valid")
 
     list: Literal["submissions", "open_errors", "missing_days"]
     only: Mark | None = None

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from pydantic import AfterValidator, StringConstraints, model_validator
 
 from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
-from messages.message import Day, Email, Items, Line, Message, Phone, ShortLine
+from messages.message import Day, Email, Items, Line, Message, Phone, ShortLine, codes, publishes
 
 
 def _dea(value: str) -> str:
@@ -43,6 +43,7 @@ class AboutDispenser(Message):
 
     builds_on = "dispenser"
     about = "dispenser"
+    refusals = codes("dispenser_unknown")
 
     dispenser: Number
 
@@ -53,6 +54,9 @@ class DispenserRegistered(Message):
     The message replaces all earlier data. ``submitters`` are the broker users that may send records for the dispenser. If the
     list is empty, nobody may. ``facility`` decides about exemptions (rule 43).
     """
+
+    refusals = codes("number_taken")
+    events = publishes("dispenser.registered")
 
     dea: Dea | None = None
     npi: Npi | None = None
@@ -82,6 +86,8 @@ class DispenserExemptionDeclared(AboutDispenser):
     Both days belong to the exemption. Without ``to_on`` it lasts until it is ended.
     """
 
+    events = publishes("dispenser.exemption_declared")
+
     exemption: Exempt
     from_on: Day
     to_on: Day | None = None
@@ -99,6 +105,9 @@ class DispenserExemptionEnded(AboutDispenser):
     The dispenser is still exempt on that day.
     """
 
+    refusals = codes("no_exemption")
+    events = publishes("dispenser.exemption_ended")
+
     ended_on: Day
 
 
@@ -107,5 +116,8 @@ class DispenserClosed(AboutDispenser):
 
     Reports are expected up to that day. Later reports are still stored.
     """
+
+    refusals = codes("closed_before")
+    events = publishes("dispenser.closed")
 
     closed_on: Day

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, StringConstraints, model_validator
 
-from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, person
+from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person, publishes
 from messages.registration import Sha256
 
 Coordinate = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_-]{43}$")]
@@ -85,6 +85,12 @@ class HistoryRequested(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes(
+        "account_not_active", "field_missing", "no_active_case", "no_name", "no_queries", "no_reply_to",
+        "not_a_birth_date", "not_a_delegate", "not_answered", "not_linked", "not_valid", "period_not_possible",
+        "request_exists", "supervisor_missing", "too_many", "too_many_fills", "too_old", "training_missing",
+    )  # fmt: skip
+    events = publishes("conduct.reported")
 
     request_id: Reference
     requester: Reference
@@ -108,6 +114,11 @@ class HistoryPersonChosen(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes(
+        "account_not_active", "list_expired", "no_active_case", "no_queries", "not_a_delegate", "not_linked",
+        "not_listed", "not_valid", "one_person_only", "person_and_animal", "request_unknown", "supervisor_missing",
+        "too_many_fills", "training_missing",
+    )  # fmt: skip
 
     request_id: Reference
     requester: Reference
@@ -123,6 +134,7 @@ class HistoryRequestDecided(Message):
 
     about = "request_id"
     acted_by = person(administrator="administrators")
+    refusals = codes("not_an_administrator", "nothing_to_decide", "own_request")
 
     request_id: Reference
     administrator: Email
@@ -136,6 +148,11 @@ class HistoryReportCollected(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes(
+        "account_not_active", "no_active_case", "no_queries", "not_approved", "not_valid", "request_unknown",
+        "supervisor_missing", "too_many_fills", "training_missing",
+    )  # fmt: skip
+    events = publishes("conduct.reported")
 
     request_id: Reference
     requester: Reference
@@ -151,6 +168,12 @@ class HistoryActivityRequested(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes(
+        "account_not_active", "field_missing", "no_numbers", "no_queries", "no_reply_to", "not_answered", "not_valid",
+        "number_of_another", "own_fills_only", "period_not_possible", "request_exists", "supervisor_missing",
+        "too_many", "too_old",
+    )  # fmt: skip
+    events = publishes("conduct.reported")
 
     request_id: Reference
     requester: Reference
@@ -173,6 +196,12 @@ class HistoryCopyRequested(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes(
+        "account_not_active", "no_name", "no_queries", "no_reply_to", "not_a_birth_date", "not_an_administrator",
+        "not_answered", "not_valid", "period_not_possible", "request_exists", "supervisor_missing", "too_many",
+        "too_many_fills", "too_old",
+    )  # fmt: skip
+    events = publishes("conduct.reported")
 
     request_id: Reference
     requester: Reference
@@ -190,6 +219,10 @@ class HistoryReportReopened(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes(
+        "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_answered", "not_linked",
+        "not_valid", "report_unknown", "request_unknown", "supervisor_missing", "training_missing",
+    )  # fmt: skip
 
     request_id: Reference
     requester: Reference
@@ -206,6 +239,7 @@ class HistoryRequestsListed(Message):
     """
 
     acted_by = person(requester="account_holders")
+    refusals = codes("account_not_active", "not_an_administrator", "not_valid")
 
     requester: Reference
     is_waiting: bool = False

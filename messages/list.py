@@ -8,7 +8,7 @@ from pydantic import Field, JsonValue, StringConstraints, model_validator
 
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
-from messages.message import Day, Email, Message, Moment, Reference, person
+from messages.message import Day, Email, Message, Moment, Reference, codes, person
 from messages.registration import Applicant
 
 ListName = Literal[
@@ -28,6 +28,10 @@ class ListRequested(Message):
 
     about = "list"
     acted_by = person(reader="account_holders", applicant="applicants", administrator="administrators")
+    refusals = codes(
+        "account_not_active", "email_unverified", "field_missing", "no_reviews", "not_a_delegate",
+        "not_an_administrator", "not_linked", "not_valid", "supervisor_missing",
+    )  # fmt: skip
 
     list: ListName
     reader: Reference | None = None

@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 
 from pydantic import StringConstraints
 
-from messages.message import Email, Message, Moment, Prose, person
+from messages.message import Email, Message, Moment, Prose, codes, person
 
 Permanence = Literal["permanent", "transient"]
 MailStatus = Annotated[str, StringConstraints(pattern=r"^[245]\.[0-9]{1,3}\.[0-9]{1,3}$")]
@@ -32,6 +32,7 @@ class MailAddressRestored(Message):
 
     about = "address"
     acted_by = person(actor="administrators")
+    refusals = codes("address_not_marked")
 
     address: Email
     actor: Email

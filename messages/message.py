@@ -49,6 +49,19 @@ def person(**groups: Group | Literal["anyone"]) -> Mapping[str, Group | Literal[
     return MappingProxyType(groups)
 
 
+def codes(*named: str, **explained: tuple[str, str]) -> Mapping[str, tuple[str, str] | None]:
+    """Name codes that are explained elsewhere, and explain new ones: ``code=("Why.", "What to do.")``."""
+    return MappingProxyType(dict.fromkeys(named) | explained)
+
+
+def publishes(*named: str, **described: Mapping[str, str]) -> Mapping[str, Mapping[str, str] | None]:
+    """Name events that are described elsewhere, and describe new ones of the model's family.
+
+    On a ticket, ``rated={"stars": "number"}`` is ``ticket.rated``. ``events.toml`` explains the words for the content.
+    """
+    return MappingProxyType(dict.fromkeys(named) | described)
+
+
 def class_prefix(family: str) -> str:
     """Return how the class names of a family begin: ``Ticket`` for ``ticket``."""
     return "".join(part.capitalize() for part in family.split("_"))
@@ -77,6 +90,12 @@ class Message(BaseModel):
 
     If there are two fields, the field ``by`` says who acts. Without ``by``, it is the field that has a value.
     """
+    refusals: ClassVar[Mapping[str, tuple[str, str] | None]] = codes()
+    """The codes with which the handler refuses, defers or partly accepts the message. Those of base classes count too."""
+    events: ClassVar[Mapping[str, Mapping[str, str] | None]] = publishes()
+    """The events that the handler can send. Those of base classes count too."""
+    sample: ClassVar[str] = ""
+    """A valid body in JSON, from which `make docs` writes the file in ``samples/``. Empty: that file is written by hand."""
 
     @property
     def prerequisite(self) -> str | None:
@@ -107,6 +126,11 @@ class Message(BaseModel):
         words = re.sub(r"(?<!^)(?=[A-Z])", "_", rest).lower()
         cls.family = family
         cls.kind = f"{family}." + re.sub(r"_v(\d+)$", r".v\1", words)
+
+
+def declared(model: type[Message], what: Literal["refusals", "events"]) -> Mapping[str, Any]:
+    """Return the codes or events of a model together with those of its base classes."""
+    return {name: value for one in reversed(model.__mro__) for name, value in vars(one).get(what, {}).items()}
 
 
 class Part(BaseModel):

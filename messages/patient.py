@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from pydantic import Field, StringConstraints, model_validator
 
 from messages.history import AnswerKey
-from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, person
+from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person
 
 PatientKey = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}$")]
 """The key that the programme computes from the identifying facts."""
@@ -47,6 +47,7 @@ class FromAdministrator(Message):
 
     about = "patient_id"
     acted_by = person(administrator="administrators")
+    refusals = codes("not_an_administrator")
 
     administrator: Email
     reason: Prose
@@ -58,6 +59,8 @@ class PatientMerged(FromAdministrator):
     From now on, all ids in ``same_as`` stand for ``patient_id``.
     """
 
+    refusals = codes("not_told_apart", "told_apart")
+
     patient_id: PatientId
     same_as: Annotated[tuple[PatientId, ...], Items(50, least=1)]
 
@@ -67,6 +70,8 @@ class PatientSplit(FromAdministrator):
 
     ``split_off`` is a separate patient again, with all ids that it had before.
     """
+
+    refusals = codes("not_merged")
 
     patient_id: PatientId
     split_off: PatientId
@@ -78,11 +83,15 @@ class PatientToldApart(FromAdministrator):
     From now on the ZIP code tells them apart, and within one the middle name and the identity number.
     """
 
+    refusals = codes("merged", "told_apart")
+
     patient_id: PatientKey
 
 
 class PatientRejoined(FromAdministrator):
     """An administrator decided that a patient key belongs to one person after all."""
+
+    refusals = codes("merged", "not_told_apart")
 
     patient_id: PatientKey
 
@@ -94,6 +103,7 @@ class PatientMergeDeclined(FromAdministrator):
     """
 
     about = "proposal"
+    refusals = codes("not_open", "proposal_unknown")
 
     proposal: ProposalNumber
 
@@ -105,6 +115,7 @@ class PatientMergeUndone(FromAdministrator):
     """
 
     about = "proposal"
+    refusals = codes("not_merged", "proposal_unknown")
 
     proposal: ProposalNumber
 
@@ -117,6 +128,7 @@ class PatientMixReported(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    refusals = codes("account_not_active", "no_report", "request_unknown")
 
     request_id: Reference
     requester: Reference
@@ -130,6 +142,7 @@ class PatientProposalsListed(Message):
     """
 
     acted_by = person(administrator="administrators")
+    refusals = codes("not_an_administrator", "not_valid", "too_many_fills")
 
     administrator: Email
     state: Literal["open", "merged", "declined", "told_apart"] = "open"
@@ -145,6 +158,7 @@ class PatientAlertPosted(Message):
 
     about = "alert_id"
     acted_by = person(author="account_holders")
+    refusals = codes("account_not_active", "alert_exists", "told_apart")
 
     alert_id: Reference
     author: Reference
@@ -161,6 +175,7 @@ class PatientAlertWithdrawn(Message):
 
     about = "alert_id"
     acted_by = person(author="account_holders", administrator="administrators")
+    refusals = codes("alert_unknown", "alert_withdrawn", "not_an_administrator", "not_the_author")
 
     alert_id: Reference
     author: Reference | None = None

@@ -18,8 +18,10 @@ from messages.message import (
     Reference,
     Sealed,
     ShortLine,
+    codes,
     person,
     person_name,
+    publishes,
 )
 
 DocumentName = Literal["identity_form", "photo_id", "other"]
@@ -79,6 +81,7 @@ class FromApplicant(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(registration_id="applicants")
+    refusals = codes("not_pending", "registration_unknown")
 
     registration_id: Reference
 
@@ -91,6 +94,12 @@ class RegistrationSubmitted(Message):
 
     about = "registration_id"
     acted_by = person(email="applicants")
+    refusals = codes(
+        "address_in_use", "form_incomplete", "no_supervisors", "not_a_supervisor", "password_not_readable",
+        "password_too_common", "password_too_weak", "registration_exists", "role_unknown", "supervisor_missing",
+        "supervisor_unknown",
+    )  # fmt: skip
+    events = publishes("registration.received")
 
     registration_id: Reference
     email: Email
@@ -104,15 +113,23 @@ class RegistrationSubmitted(Message):
 class RegistrationEmailVerified(FromApplicant):
     """An applicant opened the link that verifies the e-mail address (rules 13 and 38)."""
 
+    refusals = codes("already_verified", "link_expired", "link_unknown", "token_not_readable")
+    events = publishes("registration.email_verified")
+
     token: Sealed
 
 
 class RegistrationVerificationRequested(FromApplicant):
     """An applicant asks for a new link to verify the e-mail address (rule 13)."""
 
+    refusals = codes("already_verified", "too_soon")
+
 
 class RegistrationDocumentReceived(FromApplicant):
     """An applicant uploaded a document. The message has only its reference (rules 4 and 62)."""
+
+    refusals = codes("document_exists")
+    events = publishes("registration.document_received")
 
     document_id: Reference
     document: DocumentName
@@ -125,6 +142,9 @@ class RegistrationDocumentReceived(FromApplicant):
 
 class RegistrationInformationSupplied(FromApplicant):
     """An applicant answers a question, corrects the form or names supervisors (rules 6 and 7)."""
+
+    refusals = codes("form_incomplete", "no_supervisors", "not_a_supervisor", "nothing_wanted", "supervisor_unknown")
+    events = publishes("registration.information_supplied")
 
     answer: Prose | None = None
     applicant: Form | None = None
@@ -139,5 +159,7 @@ class RegistrationInformationSupplied(FromApplicant):
 
 class RegistrationWithdrawn(FromApplicant):
     """An applicant no longer wants access (rule 2)."""
+
+    events = publishes("registration.withdrawn")
 
     reason: Literal["applicant", "duplicate", "other"] = "applicant"

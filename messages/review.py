@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from messages.message import Message, Moment, Reference, ShortLine, person
+from messages.message import Message, Moment, Reference, ShortLine, codes, person, publishes
 from messages.patient import NamedPatient
 
 
@@ -24,6 +24,10 @@ class ReviewRecorded(Message):
 
     about = "patient"
     acted_by = person(reviewer="account_holders")
+    refusals = codes(
+        "account_not_active", "in_the_future", "no_fills_yet", "no_reviews", "not_a_delegate", "not_linked",
+        "supervisor_missing", "told_apart",
+    )  # fmt: skip
 
     reviewer: Reference
     patient: NamedPatient
@@ -39,6 +43,11 @@ class ReviewRequested(Message):
 
     about = "patient"
     acted_by = person(requester="account_holders")
+    refusals = codes(
+        "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_linked", "supervisor_missing",
+        "told_apart", "training_missing",
+    )  # fmt: skip
+    events = publishes("conduct.reported")
 
     requester: Reference
     patient: NamedPatient
@@ -49,6 +58,10 @@ class ReviewRequested(Message):
 class ReviewCaseOpened(AboutCase):
     """A law enforcement user opened a case (rule 24)."""
 
+    refusals = codes("account_not_active", "case_open", "no_cases", "supervisor_missing")
+
 
 class ReviewCaseClosed(AboutCase):
     """A law enforcement user closed a case (rule 24)."""
+
+    refusals = codes("case_not_open")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from messages.message import Email, Line, Message, PersonName, Phone, Prose, Reference, person
+from messages.message import Email, Line, Message, PersonName, Phone, Prose, Reference, codes, person, publishes
 
 Category = Literal["critical", "high", "medium", "low"]
 EscalationTarget = Literal["vendor", "state_bureau"]
@@ -20,6 +20,7 @@ class FromStaff(Message):
     builds_on = "ticket_id"
     about = "ticket_id"
     acted_by = person(actor="administrators")
+    refusals = codes("ticket_unknown")
 
     ticket_id: Reference
     actor: Email
@@ -30,6 +31,8 @@ class TicketOpened(Message):
 
     about = "ticket_id"
     acted_by = person(requester_email="anyone")
+    refusals = codes("ticket_exists")
+    events = publishes("ticket.opened")
 
     ticket_id: Reference
     category: Category
@@ -43,11 +46,17 @@ class TicketOpened(Message):
 class TicketAnswered(FromStaff):
     """Support staff answered the requester of a ticket (rule 73)."""
 
+    refusals = codes("ticket_closed")
+    events = publishes("ticket.answered")
+
     answer: Prose
 
 
 class TicketRecategorised(FromStaff):
     """Support staff changed the priority of a ticket (rule 71)."""
+
+    refusals = codes("same_category", "ticket_closed", "ticket_resolved")
+    events = publishes("ticket.recategorised")
 
     category: Category
     reason: Prose
@@ -56,11 +65,17 @@ class TicketRecategorised(FromStaff):
 class TicketAssigned(FromStaff):
     """A ticket was assigned to someone (rule 73)."""
 
+    refusals = codes("ticket_closed", "ticket_resolved")
+    events = publishes("ticket.assigned")
+
     assignee: Email
 
 
 class TicketEscalated(FromStaff):
     """An administrator passed a ticket to the vendor or the state's IT bureau (rule 73)."""
+
+    refusals = codes("ticket_closed", "ticket_resolved")
+    events = publishes("ticket.escalated")
 
     target: EscalationTarget
     reason: Prose
@@ -69,17 +84,26 @@ class TicketEscalated(FromStaff):
 class TicketResolved(FromStaff):
     """Support staff solved the problem of a ticket (rules 74 and 75)."""
 
+    refusals = codes("ticket_closed", "ticket_resolved")
+    events = publishes("ticket.resolved")
+
     resolution: Prose
 
 
 class TicketClosed(FromStaff):
     """Support staff closed a resolved ticket (rule 74)."""
 
+    refusals = codes("ticket_closed", "ticket_not_resolved")
+    events = publishes("ticket.closed")
+
     reason: Prose | None = None
 
 
 class TicketReopened(FromStaff):
     """Support staff reopened a ticket because the problem is back (rule 75)."""
+
+    refusals = codes("reopening_over", "ticket_open")
+    events = publishes("ticket.reopened")
 
     reason: Prose
 
@@ -89,6 +113,8 @@ class TicketReplyReceived(Message):
 
     builds_on = "ticket_id"
     about = "ticket_id"
+    refusals = codes("reopening_over", "ticket_closed", "ticket_unknown")
+    events = publishes("ticket.reply_received")
 
     ticket_id: Reference
     reply: Prose

@@ -15,6 +15,7 @@ from hypothesis import HealthCheck, settings
 
 from handlers.reviews.patient_identity import use_secret
 from tests.helpers.databases import create_tables
+from tests.helpers.declared import undeclared, watch_handlers
 from tests.helpers.postgres import Database, postgres_with_template
 from tests.helpers.servers import fresh_database, fresh_vhost, shared_server
 from workers.local.private import Say
@@ -36,6 +37,17 @@ for name, examples in (("short", 50), ("long", 2000)):
     settings.register_profile(name, max_examples=examples, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("short")
 use_secret("")  # Tests make keys when they are collected.
+watch_handlers()
+
+
+@pytest.fixture(autouse=True)
+def _only_what_is_declared():
+    """Fail a test in which a handler or a sweep produced a code or an event that is not declared."""
+    yield
+    found = sorted(undeclared)
+    undeclared.clear()
+    if found:
+        pytest.fail("\n".join(found), pytrace=False)
 
 
 @pytest.fixture(autouse=True)

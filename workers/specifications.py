@@ -138,12 +138,16 @@ def asyncapi() -> Document:
 
 def _events() -> Document:
     """Describe each event. Its name is the routing key, and the property ``type``."""
-    return {name: {"name": name, "contentType": JSON, "payload": _payload(fields)} for name, fields in events().items()}
+    return {
+        name: {"name": name, "contentType": JSON, "payload": payload_of(fields)} for name, fields in events().items()
+    }
 
 
-def _payload(fields: Mapping[str, str]) -> Document:
+def payload_of(fields: Mapping[str, str]) -> Document:
+    """Return the JSON Schema of an event with these fields."""
     properties = {name: _field(content) for name, content in fields.items()}
-    return {"type": "object", "required": list(fields), "properties": properties}
+    required = [name for name, content in fields.items() if not content.endswith(", if any")]
+    return {"type": "object", "required": required, "properties": properties}
 
 
 def _field(content: str) -> Document:
@@ -156,6 +160,7 @@ _CONTENTS: Mapping[str, Document] = {
     "text": {"type": "string"},
     "text?": {"type": ["string", "null"]},
     "number": {"type": "integer"},
+    "number, if any": {"type": "integer"},
     "date": {"type": "string", "format": "date"},
     "time": {"type": "string", "format": "date-time"},
     "list": {"type": "array", "items": {"type": "object"}},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from importlib import resources
 
 from messages.envelope import JSON
@@ -10,5 +11,7 @@ from messages.message import Message
 
 def sample_of(model: type[Message]) -> str:
     """Return a valid body: JSON, or an ASAP file."""
+    if model.sample:
+        return json.dumps(json.loads(model.sample), indent=2, ensure_ascii=False) + "\n"
     suffix = "json" if model.content_type == JSON else "dat"
     return resources.files(__package__).joinpath(f"{model.kind}.{suffix}").read_text("utf-8")

@@ -287,7 +287,7 @@ async def test_every_notice_that_is_told_is_rendered_with_its_own_facts_and_read
     Days stand in words, and a time with its zone (a fault of a file names days as the file does); no line of the text is longer
     than 78 columns, save for a word that cannot be broken.
     """
-    assert {name for name, _ in previews} == _named()
+    assert {name for name, _ in previews} == _named(), "Let a journey in tests/house/test_notices_fit.py send it."
     for name, preview in previews:
         shown = " ".join((preview.subject + preview.text + re.sub("<[^>]*>", "", preview.html)).split())
         if not name.startswith("submission."):

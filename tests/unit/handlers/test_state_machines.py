@@ -18,8 +18,8 @@ def _acts(family: str) -> set[str]:
 
 @pytest.mark.parametrize("state", get_args(tickets.State))
 def test_rule_75_the_table_of_tickets_has_every_step(state: tickets.State) -> None:
-    """Each kind of message about a ticket, except the first, is a step."""
-    assert set(states.NEXT[state]) == set(get_args(tickets.Act)) == _acts("ticket") - {"opened"}
+    """Each step is a kind of message. A kind that leaves the state and the history alone is no step."""
+    assert set(states.NEXT[state]) == set(get_args(tickets.Act)) <= _acts("ticket") - {"opened"}
 
 
 @pytest.mark.parametrize("state", get_args(conduct.State))

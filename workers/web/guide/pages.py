@@ -19,12 +19,11 @@ from starlette.staticfiles import StaticFiles
 from messages.envelope import ASAP, JSON
 from messages.errors import Permanent, UnknownKind
 from messages.message import Message, kinds
+from messages.problems import problems, refusals_of
 from messages.samples import sample_of
 from workers import specifications
 from workers.web.console.guard import HEADERS
 from workers.web.guide.fields import fields_of
-from workers.web.guide.problems import problems
-from workers.web.guide.refusals import refusals_of
 
 _TEMPLATES = Environment(
     loader=PackageLoader("workers.web.guide"), autoescape=True, undefined=StrictUndefined, trim_blocks=True,

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
 
 from messages.codec import Limits, decode
 from messages.envelope import Envelope
-from messages.message import kinds
+from messages.message import Message, kinds
+from tests.helpers.declared import place_of
 from workers.consuming.audit_entry import entry_of
 
 SAMPLES = Path(__file__).parents[4] / "messages" / "samples"
@@ -96,14 +98,28 @@ ENTRIES = {
     "ticket.reply_received": ("", "T-4711"),
     "ticket.resolved": ("support@example.org", "T-4711"),
 }
-"""Kind → the person and the record in the entry of its sample."""
+"""Kind → the person and the record in the entry of its sample. A new kind needs no line."""
 
 
 @pytest.mark.parametrize("kind", kinds())
 def test_rule_60_each_kind_names_its_person_and_its_record(kind: str) -> None:
-    """A new kind fails here until somebody has decided both."""
+    """A kind that is not in the table fails until its model, or a base class, has decided both."""
     file = SAMPLES / f"{kind}.json"
     body = file.read_bytes() if file.exists() else b"{}"
     envelope = Envelope("m1", kind, "portal", body, content_type=kinds()[kind].content_type)
     entry = entry_of(envelope, decode(envelope, Limits()), "done")
-    assert (entry.actor, entry.on_behalf, entry.record) == ("portal", *ENTRIES[kind])
+    assert (entry.actor, entry.on_behalf, entry.record) == ("portal", *(ENTRIES.get(kind) or _decided(kind, body)))
+
+
+def _decided(kind, body):
+    """Return the values of the sample in the fields that the model names."""
+    model, sample = kinds()[kind], json.loads(body)
+    own = {name for one in model.__mro__ if one is not Message for name in vars(one)}
+    assert {"about", "acted_by"} <= own, (
+        f'Set both on {place_of(kind)}; `about = ""` and `acted_by = person()` mean none.'
+    )
+    named = {*model.acted_by, model.about} - {""}
+    assert named <= model.model_fields.keys(), f"`about` and `acted_by` of {place_of(kind)} must name its fields."
+    acting = sample.get("by") if len(model.acted_by) > 1 else None
+    people = [sample[name] for name in ([acting] if acting else model.acted_by) if sample.get(name)]
+    return next(iter(people), ""), str(sample.get(model.about) or "m1")

@@ -40,6 +40,12 @@ async def test_each_code_has_a_page(browser: Browser) -> None:
     assert (await browser.get("/problems")).text.count('href="/problems/') >= len(problems())
 
 
+@pytest.mark.parametrize("code", ["already_verified", "not_pending", "nothing_wanted", "token_not_readable", "R04"])
+async def test_the_page_of_a_code_names_a_kind_that_has_it(browser, code):
+    page = await browser.get(f"/problems/{code}")
+    assert (page.status, 'href="/kinds/' in page.text) == (200, True)
+
+
 async def test_programs_can_read_the_descriptions(browser: Browser) -> None:
     assert "/messages/ticket.opened" in json.loads((await browser.get("/openapi.json")).text)["paths"]
     assert "ticket.opened" in json.loads((await browser.get("/asyncapi.json")).text)["channels"]

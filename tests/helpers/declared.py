@@ -1,0 +1,90 @@
+"""Compare every code and event that a handler or a sweep really produces in this process with what is declared."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from functools import cache, wraps
+
+from jsonschema import Draft202012Validator
+
+from handlers import registry
+from handlers.context import Context
+from handlers.outcomes import Refuse
+from messages.errors import Permanent
+from messages.events import OF_SWEEPS, events, events_of
+from messages.message import declared, kinds
+from messages.problems import problems
+from workers.specifications import payload_of
+
+undeclared: set[str] = set()
+"""What the running test must fail for. Raising would not do: a worker takes an exception for a failed attempt."""
+
+
+def watch_handlers() -> None:
+    """Put the checks around all handlers, and around the sending of events."""
+    for kind, handler in registry.handlers().items():
+        registry.registered[kind] = watched(handler)
+    publish = Context.publish
+
+    @wraps(publish)
+    def check_and_publish(context, event, facts):
+        message = getattr(context, "message", None)  # a sweep has none
+        check_event(message and message.kind, event, facts)
+        publish(context, event, facts)
+
+    Context.publish = check_and_publish
+
+
+def watched(handler):
+    """Return the handler with a check of each code that it returns or raises."""
+
+    @wraps(handler.handle_all)
+    async def handle_all(contexts):
+        try:
+            outcomes = await handler.handle_all(contexts)
+        except Permanent as error:
+            if error.code not in problems():
+                undeclared.add(f"The code {error.code} has no page. Explain it in messages/problems.toml.")
+            raise
+        for outcome in outcomes:
+            check_code(handler.kind, outcome.code)
+        return outcomes
+
+    def prepare(message, context):
+        prepared = handler.prepare(message, context)
+        if isinstance(prepared, Refuse):
+            check_code(handler.kind, prepared.code)
+        return prepared
+
+    return replace(handler, handle_all=handle_all, prepare=handler.prepare and wraps(handler.prepare)(prepare))
+
+
+def check_code(kind, code):
+    if code is not None and code not in declared(kinds()[kind], "refusals"):
+        undeclared.add(f"{kind} answered with the code {code}. Add it to `refusals` of {place_of(kind)}.")
+
+
+def check_event(kind, event, facts):
+    """Check an event of the handler of a kind, or of a sweep if there is no kind."""
+    if kind is None and event not in OF_SWEEPS:
+        undeclared.add(f"A sweep sent the event {event}. Add it to OF_SWEEPS in messages/events.py.")
+    elif kind is not None and event not in events_of(kind):
+        undeclared.add(f"{kind} sent the event {event}. Add it to `events` of {place_of(kind)}.")
+    elif event in events():
+        places = f"{place_of(kind)}, or in messages/events.toml" if kind else "messages/events.toml"
+        for error in _validator(event).iter_errors(json.loads(json.dumps(dict(facts)))):
+            undeclared.add(
+                f"The event {event} does not fit its description in {places}: {error.json_path}: {error.message}"
+            )
+
+
+def place_of(kind):
+    """Return the model of a kind with its file."""
+    return f"{kinds()[kind].__name__} in messages/{kinds()[kind].family}.py"
+
+
+@cache
+def _validator(event):
+    schema = payload_of(events()[event]) | {"additionalProperties": False}
+    return Draft202012Validator(schema, format_checker=Draft202012Validator.FORMAT_CHECKER)
