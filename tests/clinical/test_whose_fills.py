@@ -167,6 +167,12 @@ async def test_each_animal_is_a_patient_of_its_own(clinic):
     assert sorted(one.animal_name.title() for one in by_owner.persons) == ["Luna", "Rex"]
 
 
+async def test_a_junior_and_a_senior_with_one_birth_date_are_a_choice(clinic):
+    clinic.meet("Walter", "Avens", gender="M", suffix="Jr")
+    await two_records(clinic, suffix="Sr")
+    assert len((await clinic.ask()).persons) == 2
+
+
 async def test_a_fill_that_may_be_of_either_namesake_gives_no_all_clear(clinic):
     clinic.meet("Ida", "Comfrey", middle_name="Ann")
     await two_records(clinic, middle_name=None)
