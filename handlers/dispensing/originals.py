@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final
 
 from messages.record_layout import JSON_NAMES
@@ -23,10 +23,16 @@ def read_original(text: str) -> Original:
     segments = {piece[:3]: piece.split(separator) for piece in pieces if piece[:3] in _SEGMENTS}
 
     def value(field: str) -> str:
-        fields, position = segments.get(field[:3], ()), int(field[3:])
+        segment, position = _place_of(field)
+        fields = segments.get(segment, ())
         return fields[position].strip() if position < len(fields) else ""
 
     return value
+
+
+@cache
+def _place_of(field: str) -> tuple[str, int]:
+    return field[:3], int(field[3:])
 
 
 def patient_text(text: str) -> str:

@@ -12,7 +12,7 @@ from typing import Final
 
 from handlers.history.persons import known_under
 from handlers.patient_keys import KEY_DIGITS, keyed_hash
-from handlers.reviews.namesakes import Entry, Traits, differing, entries_in
+from handlers.reviews.namesakes import Entry, Traits, differing_in
 from store.contract import Transaction
 from store.history import clues
 from store.history.clues import Clue
@@ -56,7 +56,7 @@ def _clue(one: Entry, *facts: str) -> str:
 async def notice(tx: Transaction, after: int, upto: int) -> Noticed:
     """Compare the records of some messages with all earlier ones. Only a clue that is new for its holder causes work."""
     rows = await clues.records(tx, after=after, upto=upto)
-    entries = [one for one in differing(entries_in(rows)) if one.traits.animal is None]
+    entries = [one for one in differing_in(rows) if one.traits.animal is None]
     found = {Clue(clue, one.key, one.zip) for one in entries for clue in clues_of(one)}
     # The key itself is a clue, too. Its holders are the different traits under it.
     found |= {Clue(one.key, one.traits.id_under(one.key), "") for one in entries if one.traits != Traits()}

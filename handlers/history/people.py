@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from datetime import date
+from functools import lru_cache
 from itertools import groupby
 
 from handlers.history.originals import Original
 from handlers.history.supplies import Dispensed
 from handlers.names import repaired
-from handlers.reviews.namesakes import animal_in, middle_words
+from handlers.patient_keys import Person
+from handlers.reviews.namesakes import animal_in, animal_named, middle_words
 from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPatient, Similar
 from store.contract import Transaction
 from store.dispensing import dispensers, registrants
@@ -21,14 +23,18 @@ Written = tuple[str, str, str, str, str, str | None]
 
 def identity_key(one: Dispensed) -> Written:
     """Return the written form of the patient in a record. Case does not count."""
-    row, animal = one.row, animal_in(one.row["species"], one.original)
-    names = repaired(row["patient_last_name"]).strip().upper(), repaired(row["patient_first_name"]).strip().upper()
-    more = _middle_name(one).upper(), animal and animal.upper()
-    return *names, row["patient_born_on"], row["patient_zip"].strip()[:5], *more
+    return _written(one.row[6:12], one.original("PAT09"), one.original("PAT23"))
 
 
-def _middle_name(one: Dispensed) -> str:
-    written = one.original("PAT09")
+@lru_cache(maxsize=256)  # the fills of a history have the same person
+def _written(columns: tuple[str, ...], middle_name: str, animal_name: str) -> Written:
+    person = Person(*columns)
+    animal = animal_named(person.species, animal_name)
+    names = repaired(person.last_name).strip().upper(), repaired(person.first_name).strip().upper()
+    return *names, person.born_on, person.zip.strip()[:5], _middle_name(middle_name).upper(), animal and animal.upper()
+
+
+def _middle_name(written: str) -> str:
     return repaired(written) if middle_words(written) else ""
 
 
@@ -62,7 +68,8 @@ def reported_patient(
     return ReportedPatient(
         last_name=repaired(row["patient_last_name"]),
         first_name=repaired(row["patient_first_name"]),
-        middle_name=_middle_name(newest) or next((one.middle_name for one in identities if one.middle_name), ""),
+        middle_name=_middle_name(value("PAT09"))
+        or next((one.middle_name for one in identities if one.middle_name), ""),
         date_of_birth=born_on,
         age=today.year - born_on.year - ((today.month, today.day) < (born_on.month, born_on.day)),
         gender=row["patient_gender"],

@@ -105,10 +105,19 @@ def entries_in(rows: Iterable[Row]) -> list[Entry]:
     read: dict[tuple[object, ...], Entry] = {}
     found = {}
     for row in rows:
-        written = row["dispenser"], row[6:12], patient_text(row["original"])
+        written = _written(row)
         first = read.get(written) or read.setdefault(written, entry_in(row))
         found[row["filled_on"], row[:6]] = Entry(row, *first[1:])
     return [found[record] for record in sorted(found)]
+
+
+def differing_in(rows: Iterable[Row]) -> list[Entry]:
+    """Return one of each set of rows that say the same about their patient. The others are not parsed."""
+    return [entry_in(row) for row in {_written(row): row for row in rows}.values()]
+
+
+def _written(row: Row) -> tuple[object, ...]:
+    return row[0], row[6:12], patient_text(row["original"])
 
 
 def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
@@ -118,7 +127,11 @@ def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
 
 def animal_in(species: str, original: Original) -> str | None:
     """Return the name of the animal in a record, which may be empty; None if the patient is a person."""
-    name = original("PAT23")
+    return animal_named(species, original("PAT23"))
+
+
+def animal_named(species: str, name: str) -> str | None:
+    """Return the same as ``animal_in``, from the text of PAT23."""
     return repaired(name) if is_animal(species_of(species, name)) else None
 
 

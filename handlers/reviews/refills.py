@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
-from dataclasses import replace
 from datetime import date
 from heapq import heappop, heappush
 from typing import Final
@@ -35,9 +34,9 @@ def with_refills(supplies: Iterable[Supply]) -> list[Supply]:
             heappop(heap)
             used = refill
         elif heap and longest[drug].received_on < received_on:
-            used = replace(one, starts_on=received_on, days_early=_days_left(longest[drug], received_on))
+            used = one.placed(received_on, _days_left(longest[drug], received_on), one.days_cut)
         elif one.starts_on != received_on:
-            used = replace(one, starts_on=received_on)
+            used = one.placed(received_on, one.days_early, one.days_cut)
         if drug not in longest or used.ends_on > longest[drug].ends_on:
             longest[drug] = used
         heappush(heap, (used.ends_on, len(found)))
@@ -58,7 +57,7 @@ def _continuing(earlier: Supply, refill: Supply) -> Supply | None:
             return None
         cut = min(left - days // WAITING_SHARE, days // _HABIT_SHARE)
     days_early = None if _is_rest_of(earlier, refill) else left
-    return replace(refill, starts_on=earlier.ends_on + DAY, days_early=days_early, days_cut=cut)
+    return refill.placed(earlier.ends_on + DAY, days_early, cut)
 
 
 def _is_rest_of(earlier: Supply, later: Supply) -> bool:

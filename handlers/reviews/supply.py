@@ -62,10 +62,19 @@ class Supply:
     days_cut: int = 0
     ends_on: date = field(init=False)
     """The last day that the supply covers."""
+    _classes: list[str] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         days = max(self.days_supply - self.days_cut - 1, 0)
         object.__setattr__(self, "ends_on", self.starts_on + DAY * days)
+        object.__setattr__(self, "_classes", [drug.drug_class for drug in self.drugs])
+
+    def placed(self, starts_on: date, days_early: int | None, days_cut: int) -> Supply:
+        """Return the supply on other days. This is faster than ``dataclasses.replace``."""
+        return Supply(
+            self.key, self.prescriber, self.filled_on, starts_on, self.days_supply, self.drugs, self.product, self.kind,
+            self.sold_on, self.dose, self.is_unknown, days_early, days_cut,
+        )  # fmt: skip
 
     @property
     def received_on(self) -> date:
@@ -100,7 +109,7 @@ class Supply:
 
     def holds(self, drug_class: str) -> bool:
         """Tell whether anything in it is of this class."""
-        return drug_class in [drug.drug_class for drug in self.drugs]
+        return drug_class in self._classes
 
     def covers(self, day: date) -> bool:
         """Tell whether the patient uses it on this day."""

@@ -96,7 +96,9 @@ def _continued(first: Treatment, second: Treatment) -> Treatment:
 
 def _union(days: str, more: str) -> str:
     """Return two sorted lists of days as one. Mostly all new days come last."""
-    if not more or days[-_DAY_CHARS:] < more[:_DAY_CHARS]:
+    if days.endswith(more):  # several drugs of one day
+        return days
+    if days[-_DAY_CHARS:] < more[:_DAY_CHARS]:
         return f"{days} {more}".strip()
     return " ".join(sorted({*days.split(), *more.split()}))
 
