@@ -58,7 +58,9 @@ def about_patient(
     unsure = {supply.key for one in assessed for supply in one.unassessed if not supply.is_unknown}
     if unsure:
         fills = tuple(sorted(numbers[key] for key in unsure if key in numbers))
-        text = f"Unknown dose in {_fills(fills)}. The daily MME and the days of overlap may be higher than shown."
+        has_overlap = any(one.rule == "opioid_with_benzodiazepine" and one.unassessed for one in assessed)
+        what = "The daily MME and the days of overlap" if has_overlap else "The daily MME"
+        text = f"Unknown dose in {_fills(fills)}. {what} may be higher than shown."
         found.append(Caution(code="unknown_dose", text=text, fills=fills))
     found += missing
     if is_animal:

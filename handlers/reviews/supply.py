@@ -136,7 +136,7 @@ def supply_of(record: PatientRecord, text: str, fields: Original, known: Knowled
     drugs = tuple(completed(known.monitored[ndc]) for ndc in products if ndc in known.monitored)
     is_known = bool(products) and all(ndc in known for ndc in products) and all(map(is_identified, drugs))
     if kind == "compound":
-        dose = _dose_of_compound(record, read_ingredients(text), fields("DSP11"), known)
+        dose = _dose_of_compound(record, read_ingredients(text), fields("DSP11"), known) if is_known else _NO_DOSE
     else:
         dose = _dose(drugs[0], record.quantity, fields("DSP11"), record.days_supply) if drugs else _NO_DOSE
     filled_on = min(max(date.fromisoformat(record.filled_on), _FIRST_DAY), _LAST_DAY)

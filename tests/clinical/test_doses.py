@@ -255,7 +255,7 @@ async def test_a_compound_with_an_unlisted_part_is_incomplete(clinic):
     await clinic.compound(300, ML, 30, -5, (p.OXYCODONE_30, 10, EACH), (p.UNLISTED_BASE, 290, ML))
     report = await clinic.report()
     assert_no_all_clear(report)
-    assert report.summary.mme_is_complete is False
+    assert (report.summary.mme_is_complete, report.fills[0].mme_per_day) == (False, None)
 
 
 @pytest.mark.parametrize(
