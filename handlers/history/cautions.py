@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from handlers.history.supplies import Dispensings
+from handlers.history.supplies import Dispensed, Dispensings
 from handlers.reviews.assessment import Assessed, Span
+from handlers.reviews.namesakes import stray_animal_in
 from messages.history_report import Caution, Fill, HistoryReport, Similar
 from store.reviews.treatments import RecordKey
 
@@ -36,6 +37,19 @@ def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ..
         text = f"Unknown drug in {_fills(unknown)}. It may be an opioid or any other controlled drug. Ask the pharmacy."
         found.insert(0, Caution(code="unknown_drug", text=text, fills=unknown))
     return tuple(found)
+
+
+def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:
+    """Return a caution for every reader if fills of a person name an animal. ``found`` is in the order of the report."""
+    names = {no: name for no, one in enumerate(found, start=1) if (name := stray_animal_in(one.row, one.original))}
+    if not names:
+        return ()
+    animals = ", ".join([*dict.fromkeys(name.title() for name in names.values())][:_NAMED_MAX])
+    text = (
+        f"Possibly for an animal ({animals}): {_fills([*names])}. "
+        "The pharmacy reported a person, but also an animal's name. This report counts it for the person. Ask the pharmacy."
+    )
+    return (Caution(code="possible_animal", text=text, fills=tuple(names)),)
 
 
 def about_missing(read: Dispensings, similar: Sequence[Similar]) -> list[Caution]:

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass
 from typing import Final
 
-from handlers.history.persons import known_under
 from handlers.patient_keys import KEY_DIGITS, keyed_hash
 from handlers.reviews.namesakes import Entry, Traits, differing_in
+from handlers.reviews.persons import known_under
 from store.contract import Transaction
 from store.history import clues
 from store.history.clues import Clue
@@ -34,23 +34,28 @@ class Noticed:
     namesakes: Iterable[tuple[str, Set[str]]] = ()
 
 
-def clues_of(one: Entry) -> set[str]:
-    """Return the clues of a record."""
+def clues_of(one: Entry, born_on: str = "") -> set[str]:
+    """Return the clues of a record, or those that it would have with another birth date."""
+    phone = phone_of(one)
+    return number_clues(one, born_on) | ({_clue(one, born_on, "phone", phone)} if phone else set())
+
+
+def phone_of(one: Entry) -> str:
+    """Return the digits of the phone number in a record; none for a filler."""
     phone = "".join(filter(str.isdigit, one.original("PAT17")))[-_PHONE_DIGITS:]
-    is_phone = len(phone) == _PHONE_DIGITS and len(set(phone[3:])) > 1
-    return _number_clues(one) | ({_clue(one, "phone", phone)} if is_phone else set())
+    return phone if len(phone) == _PHONE_DIGITS and len(set(phone[3:])) > 1 else ""
 
 
-def _number_clues(one: Entry) -> set[str]:
+def number_clues(one: Entry, born_on: str = "") -> set[str]:
     """Return a clue for each identity number. Many records lack the issuer, so only a pharmacy counts as one."""
     return {
-        _clue(one, number.kind, number.issuer if number.issuer == one.row["dispenser"] else "", number.text)
+        _clue(one, born_on, number.kind, number.issuer if number.issuer == one.row["dispenser"] else "", number.text)
         for number in one.traits.numbers
     }
 
 
-def _clue(one: Entry, *facts: str) -> str:
-    return keyed_hash(one.row["patient_born_on"], *facts)[:KEY_DIGITS]
+def _clue(one: Entry, born_on: str, *facts: str) -> str:
+    return keyed_hash(born_on or one.row["patient_born_on"], *facts)[:KEY_DIGITS]
 
 
 async def notice(tx: Transaction, after: int, upto: int) -> Noticed:
@@ -62,7 +67,7 @@ async def notice(tx: Transaction, after: int, upto: int) -> Noticed:
     found |= {Clue(one.key, one.traits.id_under(one.key), "") for one in entries if one.traits != Traits()}
     stored = set(await clues.holders(tx, {one.clue for one in found})) if found else set()
     new, holders = found - stored, _by_clue(found | stored)
-    numbers = {clue for one in entries for clue in _number_clues(one)}
+    numbers = {clue for one in entries for clue in number_clues(one)}
     pairs = {
         (one[1:], other[1:])
         for one in new

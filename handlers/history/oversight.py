@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from handlers.history.persons import owned_by
 from handlers.patient_keys import KEY_DIGITS, key_and_part
 from handlers.policy import Policy
+from handlers.reviews.persons import owned_by
 from messages.history_report import Access, PostedAlert
 from store.contract import Transaction, as_moment
 from store.history import releases

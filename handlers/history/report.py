@@ -154,7 +154,7 @@ async def list_fills(
         fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
         for no, one in enumerate(found, start=1)
     )
-    doubts = cautions.about_fills(fills, is_pending=complete_to is not None)
+    doubts = cautions.about_fills(fills, is_pending=complete_to is not None) + cautions.about_animals(found)
     return HistoryReport(
         report_id=request.report_id,
         made_at=now.astimezone(policy.zone),

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
 
+from handlers.history.birth_dates import differ_in_birth_date, keys_to_compare
 from handlers.history.clues import clues_of
 from handlers.history.matching import (
     POINTS_MIN,
@@ -21,7 +22,6 @@ from handlers.history.matching import (
     points,
     street_of,
 )
-from handlers.history.persons import Known, entries_of, known_under
 from handlers.names import generation_of, repaired, sounds_of
 from handlers.patient_keys import KEY_DIGITS, part_of, short_zip
 from handlers.reviews.namesakes import (
@@ -33,6 +33,7 @@ from handlers.reviews.namesakes import (
     is_other_middle_name,
     middle_words,
 )
+from handlers.reviews.persons import Known, entries_of, known_under
 from handlers.reviews.projection import identity_in
 from messages.history import Animal, Criteria
 from messages.history_report import ListedPerson
@@ -136,6 +137,8 @@ class Search:
         proposed = await proposals.proposed_with(self.tx, decided)
         await self._read(one[:KEY_DIGITS] for one in proposed)
         await self._read_related(forms, marks, animals=are_animals)
+        if not are_animals:
+            await self._read_other_birth_dates(own)
         wanted = [Wanted(Names.written(one.last_name, one.first_name), one.born_on, "", one.zip) for one in forms]
         keys, found = {one.key for one in own}, []
         for one in self.known.values():
@@ -146,6 +149,7 @@ class Search:
                 is_linked = score >= POINTS_MIN and any(_may_be_one_animal(one.entries[0], other) for other in own)
             else:
                 is_linked = one.decided_id in proposed or form.patient_key in keys or bool(marks & _marks(one.entries))
+                is_linked = is_linked or differ_in_birth_date(own, one.entries)
             if is_linked or (score >= POINTS_MIN and not one.is_animal):
                 found.append((is_linked, score, _match(one, form, score, is_exact=False)))
         return [match for *_, match in sorted(found, key=lambda one: one[:2], reverse=True)]
@@ -186,6 +190,12 @@ class Search:
             self._keys.update(new)
             unread = [row for rows in self._unread.values() for row in rows]
             self.known |= {one.patient_id: one for one in await known_under(self.tx, new, unread)}
+
+    async def _read_other_birth_dates(self, own: Sequence[Entry]) -> None:
+        """Add those who differ only in the birth date. Others of that name are dropped again: a parent would be named too."""
+        keys = [key for key in await keys_to_compare(self.tx, own) if key not in self._keys][:_KEYS_MAX]
+        read = await known_under(self.tx, keys)
+        self.known = {one.patient_id: one for one in read if differ_in_birth_date(own, one.entries)} | self.known
 
     async def _read_related(self, forms: Collection[Identity], marks: set[str], *, animals: bool) -> None:
         """Read the records of those with the same birth date who have a clue, a name or the ZIP code in common."""

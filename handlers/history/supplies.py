@@ -8,12 +8,12 @@ from datetime import date, datetime
 from typing import Final
 
 from handlers.dispensing.originals import Original, read_original
-from handlers.history.persons import owned_by
 from handlers.outcomes import Refuse
 from handlers.policy import Policy
+from handlers.reviews.persons import owned_by
 from handlers.reviews.projection import record_in
 from handlers.reviews.refills import with_refills
-from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_of
+from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
 from store.dispensing import drugs
@@ -135,7 +135,9 @@ async def _knowledge(tx: Transaction, found: Iterable[Read]) -> Knowledge:
 def _with_drugs(found: Sequence[Read], known: Knowledge, today: date) -> list[Dispensed]:
     """Return the supplies of one patient, in the same order. An early refill may wait for the supply before."""
     read = [(record, row, read_original(row["original"])) for record, row in found]
-    supplies = [supply_of(record, row["original"], fields, known, today) for record, row, fields in read]
+    supplies = [
+        supply_of(record, row["original"], fields, known, min(today, reported_on(row))) for record, row, fields in read
+    ]
     used = {supply.key: supply for supply in with_refills(supplies)}
     return [
         Dispensed(record, row, fields, supply.drugs, used[supply.key], known)

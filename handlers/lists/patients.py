@@ -8,10 +8,10 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.history.permission import are_own
-from handlers.history.persons import owned_by
 from handlers.lists import owners
 from handlers.lists.reading import newest_first, oldest_first, shown
 from handlers.names import repaired
+from handlers.reviews.persons import owned_by
 from handlers.reviews.projection import record_in
 from handlers.reviews.reviews import actor_of
 from messages.list import DueReview, ListedPatient, PostedAlert, RaisedAlert

@@ -9,14 +9,16 @@ from datetime import date
 from handlers.dispensing.originals import read_original
 from handlers.policy import Policy
 from handlers.reviews.clinical_alerts import alerts_of, switched_on
+from handlers.reviews.namesakes import differing_in
 from handlers.reviews.patient_identity import PatientLookup
-from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_of
+from handlers.reviews.persons import known_under
+from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus
-from store.contract import Transaction
+from store.contract import Row, Transaction
 from store.dispensing.drugs import knowledge_of
 from store.reviews import supplies, treatments
 from store.reviews.alerts import Crossing
-from store.reviews.treatments import Treatment, month_of
+from store.reviews.treatments import PatientRecord, RecordKey, Treatment, month_of
 
 _SCHEDULES_EDITION, _ALERTS_EDITION = "2", "2"
 
@@ -47,14 +49,34 @@ async def crossings_of(
         if one.has_duty and (patient := whose.owner_of(one)) is not None and may_count(one, earliest[patient], window)
     ]
     known = await knowledge_of(tx, {ndc for _, one in owned for ndc in one.products})
-    texts = await supplies.originals(tx, [one.key for _, one in owned])
-    by_patient: dict[str, list[Supply]] = defaultdict(list)
+    sent = await supplies.as_sent(tx, [one.key for _, one in owned])
+    persons = await _persons_of(tx, owned, sent)
+    by_person: dict[tuple[str, str], list[Supply]] = defaultdict(list)
     for patient, one in owned:
-        if text := texts.get(one.key):
-            by_patient[patient].append(supply_of(one, text, read_original(text), known))
+        if (row := sent.get(one.key)) is not None:
+            supply = supply_of(one, row["original"], read_original(row["original"]), known, reported_on(row))
+            by_person[patient, persons.get(one.key, patient)].append(supply)
     return [
         Crossing(patient, alert.rule, alert.raised_on.isoformat(), prescriber)
-        for patient, found in by_patient.items()
+        for (patient, _), found in by_person.items()
         for alert in alerts_of(found, policy, date.fromisoformat(since[patient]) if since[patient] else date.min)
         for prescriber in sorted(alert.prescribers)
     ]
+
+
+async def _persons_of(
+    tx: Transaction, owned: Iterable[tuple[str, PatientRecord]], sent: Mapping[RecordKey, Row]
+) -> Mapping[RecordKey, str]:
+    """Return the person of each record as a report separates them (rule 82).
+
+    That needs all records of a patient. So a patient is left out if these records all describe the same person.
+    """
+    rows: dict[str, list[Row]] = defaultdict(list)
+    for patient, record in owned:
+        if record.key in sent:
+            rows[patient].append(sent[record.key])
+    keys: set[str] = set()
+    for entries in map(differing_in, rows.values()):
+        if len({(one.traits, one.zip) for one in entries}) > 1:
+            keys.update(one.key for one in entries)
+    return {entry.record: one.patient_id for one in await known_under(tx, keys) for entry in one.entries}

@@ -23,6 +23,7 @@ from store.reviews.treatments import RecordKey
 _NO_NAMES: Final = frozenset(
     {*("".join(all_words(one)) for one in PLACEHOLDERS), "nmn", "nmi", "null", "nomiddlename", "xx"}
 )
+_NO_ANIMALS: Final = frozenset({"no", "nil", "self", "person", "notapplicable", "noanimal", "notananimal", "nopet"})
 _OF_A_PHARMACY: Final = "03"
 _OF_ANY_KIND: Final = frozenset({"00", "09", "99"})
 """PAT02: 03 is a number of the pharmacy's own system. Those of no type, of a vendor and "other" cannot be compared."""
@@ -117,7 +118,7 @@ def differing_in(rows: Iterable[Row]) -> list[Entry]:
 
 
 def _written(row: Row) -> tuple[object, ...]:
-    return row[0], row[6:12], patient_text(row["original"])
+    return row["dispenser"], row[6:12], patient_text(row["original"])
 
 
 def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
@@ -133,6 +134,17 @@ def animal_in(species: str, original: Original) -> str | None:
 def animal_named(species: str, name: str) -> str | None:
     """Return the same as ``animal_in``, from the text of PAT23."""
     return repaired(name) if is_animal(species_of(species, name)) else None
+
+
+def stray_animal_in(row: Row, original: Original) -> str:
+    """Return the name of an animal in the record of a person, if it has one. Many programs send the species 01 by default."""
+    name = original("PAT23")
+    if not name or animal_named(row["species"], name) is not None or animal_named("", name) is None:
+        return ""
+    own = all_words(f"{row['patient_last_name']} {row['patient_first_name']} {original('PAT09')} {original('PAT11')}")
+    words = middle_words(name)
+    is_own = all(word in own or len(word) == 1 for word in words)
+    return "" if is_own or "".join(words) in _NO_ANIMALS else repaired(name)
 
 
 @lru_cache(maxsize=1024)

@@ -98,6 +98,8 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
     same = [] if proposal.is_mix else await proposals.between(context.tx, keys[persons[0]], keys[persons[1]])
     for no in {proposal.no, *(one.no for one in same)}:
         await proposals.decide(context.tx, no, "declined", _decision(context))
+    if proposal.is_mix:  # the records of namesakes now count together
+        await treatments.mark(context.tx, keys[persons[0]])
     return DONE
 
 

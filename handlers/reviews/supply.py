@@ -14,6 +14,7 @@ from handlers.dispensing.originals import Original, read_ingredients
 from handlers.dispensing.products import completed, is_identified
 from handlers.reviews.treatments import DAY, plus
 from messages.asap.values import canonical_quantity
+from store.contract import Row
 from store.dispensing.drugs import Drug, Knowledge
 from store.reviews.treatments import PatientRecord, RecordKey
 
@@ -147,6 +148,16 @@ def supply_of(record: PatientRecord, text: str, fields: Original, known: Knowled
         record.key, record.prescriber, filled_on, sold_on or filled_on, record.days_supply, drugs, record.product_id,
         kind, sold_on, dose, is_unknown=not is_known and kind != "cannabis",
     )  # fmt: skip
+
+
+def reported_on(row: Row) -> date:
+    """Return the day on which a record got its present content. Nobody could know of a later sale.
+
+    A revision keeps the day received, so the time of its transaction counts. The oldest revisions have none.
+    """
+    if row["revision"] == 1:
+        return date.fromisoformat(row["received_on"])
+    return date.fromisoformat(max(row["received_on"], row["said_at"][:10])) if row["said_at"] else date.max
 
 
 def _dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:

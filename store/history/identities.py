@@ -40,6 +40,13 @@ async def candidates(
     return [Identity._make(row) for row in rows]
 
 
+async def same_name(tx: Transaction, one: Identity, *, sounds: str, most: int) -> Sequence[Identity]:
+    """Return people of this name who were born on another day, those with this ZIP code first."""
+    names = {"last_name": one.last_name, "first_name": one.first_name, "sounds": sounds}
+    rows = await tx.rows("identities.same_name", **names, born_on=one.born_on, zip=one.zip, most=most)
+    return [Identity._make(row) for row in rows]
+
+
 async def not_compared(tx: Transaction, *, most: int) -> Sequence[Identity]:
     """Return some written forms of people that were never compared with others. Animals are never compared."""
     return [Identity._make(row) for row in await tx.rows("identities.not_compared", most=most)]

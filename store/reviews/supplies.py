@@ -5,11 +5,16 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping
 
-from store.contract import Transaction
+from store.contract import Row, Transaction
 from store.reviews.treatments import RecordKey
 
 
 async def originals(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, str]:
     """Return the texts of these records. One that was deleted meanwhile is missing."""
+    return {key: row["original"] for key, row in (await as_sent(tx, keys)).items()}
+
+
+async def as_sent(tx: Transaction, keys: Collection[RecordKey]) -> Mapping[RecordKey, Row]:
+    """Return the texts like ``originals``, with the columns of the patient and the times of reporting."""
     rows = await tx.rows("supplies.originals", keys=json.dumps(sorted(keys))) if keys else ()
-    return {tuple(row)[:6]: row["original"] for row in rows}
+    return {tuple(row)[:6]: row for row in rows}

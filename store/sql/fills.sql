@@ -3,7 +3,7 @@
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
     d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
     d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision
+    d.state, d.revision, d.received_on, d.said_at
 FROM json_each(:keys) AS k CROSS JOIN record_months AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE m.month >= :from_month AND m.month <= :to_month AND r.month = m.month AND r.patient_key = k.value
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on AND d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
@@ -15,7 +15,7 @@ LIMIT :most
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
     d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
     d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision
+    d.state, d.revision, d.received_on, d.said_at
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
 JOIN record_months AS m ON m.month >= :from_month AND m.month <= :to_month
 CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND patient_key = k.value
@@ -60,7 +60,7 @@ FROM projections WHERE name = 'treatments'
 -- Rule 90: The newest records of people with some birth dates, or of all. The projection has not read these records yet.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
     patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
 FROM dispensations
 WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
     AND (CAST(:born_on AS TEXT) = '[]' OR patient_born_on IN (SELECT value FROM json_each(:born_on)))
@@ -68,7 +68,7 @@ WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_
 -- name: unread postgres
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
     patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
 FROM dispensations
 WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
     AND (CAST(:born_on AS TEXT) = '[]' OR patient_born_on = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:born_on AS jsonb)))))
@@ -81,7 +81,7 @@ SELECT received_at FROM inbox WHERE seq = :seq
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
     d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
     d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision
+    d.state, d.revision, d.received_on, d.said_at
 FROM patient_records AS r CROSS JOIN dispensations AS d
 WHERE r.month = :month AND r.prescriber IN (SELECT value FROM json_each(:numbers))
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on
@@ -92,7 +92,7 @@ WHERE r.month = :month AND r.prescriber IN (SELECT value FROM json_each(:numbers
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
     d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
     d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision
+    d.state, d.revision, d.received_on, d.said_at
 FROM (SELECT * FROM patient_records WHERE month = :month AND filled_on >= :from_on AND filled_on <= :to_on
     AND prescriber = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))) OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
@@ -104,7 +104,7 @@ WHERE d.state = 'active'
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
     d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
     d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
-    d.state, d.revision
+    d.state, d.revision, d.received_on, d.said_at
 FROM dispensations AS d
 WHERE d.dispenser = :dispenser AND d.filled_on >= :from_on AND d.filled_on <= :to_on AND d.state = 'active'
 ORDER BY d.filled_on DESC LIMIT :most

@@ -32,3 +32,10 @@ UPDATE patient_identities SET last_sound = '' WHERE born_on = :born_on AND is_an
 -- name: known
 -- Whether this patient key has a written form. The birth date finds it in the index.
 SELECT patient_key FROM patient_identities WHERE born_on = :born_on AND patient_key = :patient_key LIMIT 1
+
+-- name: same_name
+-- The people whose names are written the same, or sound the same within a ZIP code, and who were born on another day.
+SELECT born_on, is_animal, last_name, first_name, gender, zip, patient_key FROM patient_identities
+WHERE sounds = :sounds AND is_animal = 0 AND born_on <> :born_on
+    AND (zip = :zip OR (last_name = :last_name AND first_name = :first_name))
+ORDER BY zip <> :zip, born_on LIMIT :most

@@ -130,7 +130,8 @@ def _warnings(report: HistoryReport, listed: Sequence[ListedPerson]) -> Iterator
     fills = {one.no: f"{drug_name(one)} (MedicationDispense-{one.no})" for one in report.fills}
     for caution in cautions_of(report, listed):
         named = ", ".join(fills[no] for no in caution.fills)
-        yield f"{caution.text} Not assessed: {named}." if named else caution.text
+        label = "Concerns" if caution.code == "possible_animal" else "Not assessed"
+        yield f"{caution.text} {label}: {named}." if named else caution.text
     if open_questions := cannot_tell(report):
         yield f"Cannot tell: {' '.join(open_questions)}"
 

@@ -1,0 +1,65 @@
+"""Find a person under another birth date, by the names with an identity number, or with phone and street (rule 85)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from handlers.history.clues import clues_of, number_clues, phone_of
+from handlers.history.matching import Names, street_of
+from handlers.names import sounds_of
+from handlers.reviews.namesakes import Entry, contradictions, differing
+from handlers.reviews.projection import identity_in
+from store.contract import Transaction
+from store.history import clues, identities
+from store.history.identities import Identity
+
+_FORMS_MAX: Final = 200
+"""So many people of one name are considered, those with the patient's ZIP code first."""
+_FEW: Final = 2
+
+
+async def keys_to_compare(tx: Transaction, own: Sequence[Entry]) -> list[str]:
+    """Return the keys of people with the patient's names whose records are worth reading.
+
+    These are all who have the ZIP code or a rare name. Of the others, the stored clues tell who has one of the patient's numbers.
+    """
+    telling = [one for one in differing(own) if one.traits.numbers or phone_of(one)]
+    forms, found = {identity_in(one.row, one.key) for one in telling}, set[Identity]()
+    for form in forms:
+        named = await identities.same_name(tx, form, sounds=sounds_of(form.last_name, form.first_name), most=_FORMS_MAX)
+        found.update(one for one in named if _names(one) == _names(form))
+    zips = {one.zip for one in forms}
+    near = {one.patient_key for one in found if one.zip in zips or len(found) <= _FEW}
+    far = {one.patient_key: one.born_on for one in found if one.patient_key not in near}
+    wanted = {clue for born_on in set(far.values()) for one in telling for clue in clues_of(one, born_on)}
+    holders = {one.holder for one in await clues.holders(tx, wanted)} if wanted else set()
+    return [*sorted(holders & far.keys()), *sorted(near)]
+
+
+def differ_in_birth_date(own: Iterable[Entry], others: Iterable[Entry]) -> bool:
+    """Tell whether two patients are probably one person, although a pharmacy has another birth date."""
+    theirs = differing(others)
+    pairs = [(one, other) for one in differing(own) for other in theirs]
+    facts = {fact for one, other in pairs for fact in contradictions(one.traits, other.traits)}
+    if "different suffixes" in facts:  # a child's record may have the number of the parent
+        return False
+    may_be_relatives = bool(facts) or any(one.traits.generation != other.traits.generation for one, other in pairs)
+    return any(
+        _have_one_number(one, other) or (not may_be_relatives and _have_one_home(one, other))
+        for one, other in pairs
+        if _names(identity_in(one.row, one.key)) == _names(identity_in(other.row, other.key))
+    )
+
+
+def _names(one: Identity) -> tuple[str, ...]:
+    return Names.written(one.last_name, one.first_name).both
+
+
+def _have_one_number(one: Entry, other: Entry) -> bool:
+    return bool(number_clues(one, other.row["patient_born_on"]) & number_clues(other))
+
+
+def _have_one_home(one: Entry, other: Entry) -> bool:
+    home, its = ((phone_of(each), street_of(each.original("PAT12"))) for each in (one, other))
+    return all(home) and home == its

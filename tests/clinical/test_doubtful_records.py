@@ -1,0 +1,141 @@
+"""Records that may be somebody else's, or name a day that has not come (rules 29, 85, 93). All people are made up."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from handlers.history.duplicates import compare_new, write_comparison
+from messages.patient import PatientMergeDeclined
+from tests.clinical import products as p
+from tests.clinical.clinic import day
+from tests.clinical.reading import MME, as_fhir, assert_no_all_clear, assessed, cautions, says, today
+from tests.clinical.test_whose_fills import HIGH, LOW, STAMFORD, licensed, two_records
+from tests.conformance.history.test_proposals import ADMINISTRATOR
+from tests.helpers.databases import rows
+from workers.history_page.page import report_page, report_summary
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+OTHER_DAY = {"date_of_birth": "2001-11-29"}
+
+
+async def search_for_duplicates(clinic):
+    office = clinic.office
+    await office.read_all()
+    while (found := await office.store.read(compare_new)).is_any_new:
+        await office.store.write(lambda tx: write_comparison(tx, found, now=office.now))
+
+
+async def alert_days(clinic):
+    await clinic.office.read_all()
+    query = f"SELECT raised_on FROM clinical_alerts WHERE prescriber = '{clinic._dea(0)}'"
+    return [one for (one,) in await rows(clinic.office.store, query)]
+
+
+async def test_namesakes_raise_no_alert_together_until_they_are_declared_one_person(clinic):
+    clinic.meet("Ruth", "Avens", middle_name="Ann")
+    await clinic.fill(p.MORPHINE_ER_30, 60, 30, -5)
+    await clinic.fill(p.ALPRAZOLAM_HALF, 60, 30, -4, prescriber=1, patient={"middle_name": "Rose"} | STAMFORD)
+    assert await clinic.alerts() == set()
+    await search_for_duplicates(clinic)
+    ((no,),) = await rows(clinic.office.store, "SELECT max(no) FROM patient_proposals WHERE other_id = ''")
+    await clinic.office.send(PatientMergeDeclined(proposal=no, **ADMINISTRATOR))
+    assert await clinic.alerts() == {"opioid_with_benzodiazepine"}
+
+
+async def test_a_namesake_gets_her_own_alert(clinic):
+    await clinic.fill(p.OXYCODONE_30, 120, 30, -5, patient={"middle_name": "Ann"})
+    await clinic.fill(p.ALPRAZOLAM_HALF, 60, 30, -4, prescriber=1, patient={"middle_name": "Rose"})
+    assert await clinic.alerts() == {MME}
+
+
+@pytest.mark.parametrize(("other", "expected"), [("Rose", set()), ("A", {"opioid_with_benzodiazepine"})])
+async def test_an_old_record_decides_for_alerts_whether_a_fill_fits_two_persons(clinic, other, expected):
+    await clinic.fill(p.OXYCODONE_5, 30, 30, -700, patient={"middle_name": other})
+    await clinic.fill(p.MORPHINE_ER_30, 60, 30, -5, patient={"middle_name": "Ann"})
+    await clinic.fill(p.ALPRAZOLAM_HALF, 60, 30, -4, prescriber=1)
+    assert await clinic.alerts() == expected
+
+
+async def test_a_day_sold_after_the_day_reported_counts_for_neither_alerts_nor_reports(clinic):
+    """Such a record is refused, unless the site has made that check a warning."""
+    programme = clinic.office.programme
+    lenient = programme.policy.model_copy(update={"check_severities": {"R04": "warning"}})
+    clinic.office.programme = replace(programme, policy=lenient)
+    await clinic.fill(p.OXYCODONE_30, 120, 30, -1, sold=3)
+    assert await alert_days(clinic) == [day(-1).isoformat()]
+    clinic.office.now += timedelta(days=5)
+    assert [one.starts_on for one in (await clinic.report()).fills] == [day(-1)]
+
+
+async def test_a_day_sold_counts_if_a_later_revision_brings_it(clinic):
+    number = await clinic.fill(p.OXYCODONE_30, 120, 30, -1)
+    clinic.office.now += timedelta(days=5)
+    await clinic.fill(p.OXYCODONE_30, 120, 30, -1, sold=3, prescription_number=number, status="revise")
+    assert await alert_days(clinic) == [day(3).isoformat()]
+    assert [one.starts_on for one in (await clinic.report()).fills] == [day(3)]
+
+
+async def test_a_persons_fill_with_an_animals_name_counts_and_is_named(clinic):
+    await two_records(clinic, species="01", animal_name="Rex")
+    report = await clinic.report()
+    (caution,), (fill,) = report.cautions, (one for one in report.fills if one.mme_per_day == HIGH)
+    assert (caution.code, caution.fills, today(report)) == ("possible_animal", (fill.no,), LOW + HIGH)
+    assert caution.text in report.notices
+    for form in (report_page(report), " ".join(report_summary(report).split()), as_fhir(report)):
+        assert f"Possibly for an animal (Rex): fill {fill.no}." in form
+    assert not says(report, "Not assessed")
+
+
+@pytest.mark.parametrize("text", ["N/A", "none", "N.A.", "-", "not applicable", "SELF", "ROBIN", "Oxlip, Robin J"])
+async def test_a_placeholder_or_the_patients_name_is_no_animal(clinic, text):
+    clinic.meet("Robin", "Oxlip", species="01", animal_name=text)
+    await clinic.fill(p.OXYCODONE_5, 30, 30, -5)
+    assert "possible_animal" not in cautions(await clinic.report())
+
+
+@pytest.mark.parametrize(
+    ("last_name", "first", "second"),
+    [
+        ("Quince", licensed(301), {}),
+        ("Medlar", licensed(302), STAMFORD | {"phone": None}),
+        ("Rowan", {"phone": "8605550303"}, {}),
+    ],
+)
+async def test_the_same_person_under_another_birth_date_is_named_and_can_be_added(clinic, last_name, first, second):
+    clinic.meet("Iris", last_name, **first)
+    await two_records(clinic, **OTHER_DAY, **second)
+    answer = await clinic.ask()
+    assert_no_all_clear(answer.report)
+    (similar,) = answer.report.patient.similar
+    assert assessed(await clinic.choose(answer, similar), MME) == ("reached", LOW + HIGH)
+
+
+async def test_among_many_of_one_name_the_one_with_the_same_license_is_named(clinic):
+    clinic.meet("John", "Sedge", gender="M", **licensed(310))
+    await two_records(clinic, **OTHER_DAY, **STAMFORD)
+    for no in range(1, 5):
+        stranger = {"date_of_birth": f"200{no}-0{no}-1{no}"} | STAMFORD | licensed(310 + no)
+        await clinic.fill(p.OXYCODONE_5, 30, 30, -5, patient=stranger)
+    await search_for_duplicates(clinic)
+    similar = (await clinic.report()).patient.similar
+    assert [one.date_of_birth.isoformat() for one in similar] == [OTHER_DAY["date_of_birth"]]
+
+
+@pytest.mark.parametrize(
+    ("last_name", "first", "second"),
+    [
+        pytest.param("Teal", licensed(320) | {"suffix": "Sr"}, {"suffix": "Jr"}, id="a son with his father's license"),
+        pytest.param("Wren", {"phone": "8605550321"}, {"last_name": "Wren Jr"}, id="only the son has a suffix"),
+        pytest.param("Lark", licensed(322), {"id": "555000923"}, id="a license of his own"),
+        pytest.param("Pipit", {"phone": "8605550324"}, {"address": "9 Other Ave"}, id="only the phone"),
+        pytest.param("Snipe", {"id_qualifier": "06", "id": "999999999", "phone": "0000000000"}, {}, id="placeholders"),
+    ],
+)
+async def test_relatives_of_one_name_cause_no_warning(clinic, last_name, first, second):
+    clinic.meet("Tom", last_name, gender="M", **first)
+    await two_records(clinic, **OTHER_DAY, **second)
+    assert (await clinic.report()).cautions == ()
