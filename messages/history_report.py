@@ -201,10 +201,10 @@ class Assessment(Shown):
 
 
 class Caution(Shown):
-    """Say what the report does not know. ``text`` is for the reader, and ``fills`` are those that were not assessed.
+    """Say what the report does not know. ``text`` is for the reader, and ``fills`` are those that it concerns.
 
-    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``, ``animal`` or
-    ``past_period``. More may come.
+    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``, ``animal``,
+    ``possible_animal`` or ``past_period``. More may come.
     """
 
     code: str
