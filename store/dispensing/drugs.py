@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequen
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from decimal import Decimal
+from functools import lru_cache
 from typing import Literal, NamedTuple, get_args
 
 from store.contract import Row, Transaction, Value, as_moment, as_text
@@ -136,7 +137,7 @@ async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] |
     rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
-    known = _by_number(rows)
+    known = {row["ndc"]: _familiar(row) for row in rows}
     return {ndc: drug for ndc in ndcs if (drug := in_force(known, ndc)) is not None}
 
 
@@ -155,7 +156,12 @@ def in_force(entries: Mapping[str, Entry], ndc: str) -> Drug | None:
         return product.drug if product else None
     if product is None or own.source == "operator" or own.source == product.source == "example":
         return own.drug
-    return replace(product.drug, ndc=ndc)
+    return _as_package(product.drug, ndc)
+
+
+@lru_cache(maxsize=4096)
+def _as_package(product: Drug, ndc: str) -> Drug:
+    return replace(product, ndc=ndc)
 
 
 async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> AsyncIterator[Sequence[Drug]]:
@@ -240,7 +246,15 @@ async def dispensed(tx: Transaction, *, received_from: date, received_to: date) 
 
 
 def _by_number(rows: Iterable[Row]) -> dict[str, Entry]:
-    return {row["ndc"]: Entry(_drug(row), row["source"], row["loaded_at"]) for row in rows}
+    return {row["ndc"]: _entry(row) for row in rows}
+
+
+def _entry(row: Row) -> Entry:
+    return Entry(_drug(row), row["source"], row["loaded_at"])
+
+
+_familiar = lru_cache(maxsize=4096)(_entry)
+"""Most fills are of the same few drugs. The whole row is the key, so a changed one is read again."""
 
 
 def _values(entry: Entry) -> tuple[Value, ...]:
