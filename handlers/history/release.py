@@ -16,6 +16,7 @@ from handlers.reviews.reviews import key_without_sex
 from messages.history import Animal, Criteria
 from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, Similar
 from store.accounts import accounts
+from store.contract import Row
 from store.history import releases, requests
 from store.history.releases import Release
 from store.history.requests import Request
@@ -32,13 +33,16 @@ async def release(
     born_on: Collection[str] = (),
     listed: str = "",
     animal: Animal | None = None,
+    records: Sequence[Row] | None = None,
 ) -> Done:
     """Answer with the history of these persons. For prescribers it counts as a review (rules 85, 88, 105).
 
     ``listed`` has all persons that the answers to this request have named, as it is stored.
     """
     similar = tuple(similar)
-    made_for = replace(await report_request(context, asker, request, patient_ids, similar), born_on=born_on)
+    made_for = replace(
+        await report_request(context, asker, request, patient_ids, similar), born_on=born_on, records=records
+    )
     if request.patient_ids:  # persons are added to an earlier report
         made_for = replace(made_for, report_id=f"{made_for.report_id}-{len(patient_ids)}")
     try:

@@ -18,7 +18,7 @@ from handlers.reviews.assessment import Assessed, Span, assess
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history import Criteria, Period
 from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
-from store.contract import Transaction
+from store.contract import Row, Transaction
 
 __all__ = ["NOTICES", "PAYMENTS", "Registrant", "ReportRequest", "build_report", "list_fills"]
 
@@ -62,6 +62,8 @@ class ReportRequest:
     similar: tuple[Similar, ...] = ()
     born_on: Collection[str] = ()
     """Birth dates of the people besides that of the criteria. The newest records are searched by them."""
+    records: Sequence[Row] | None = None
+    """All records of the people, also the newest, if they were read already."""
 
 
 async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, *, now: datetime) -> HistoryReport:
@@ -122,6 +124,7 @@ async def _dispensed(tx: Transaction, request: ReportRequest, policy: Policy, to
         policy=policy,
         today=today,
         with_earlier=not is_investigator,
+        rows=request.records,
     )
     found = shown_to(read.supplies, is_administrator=is_administrator)
     if is_investigator:

@@ -138,7 +138,15 @@ async def _release(
         (Animal(name=" ".join(all_words(name)).upper()[:50] or None) for name in pets if name is not None), None
     )
     return await release(
-        context, asker, request, people, shown, born_on=born_on, listed=_list_text(listed), animal=animal
+        context,
+        asker,
+        request,
+        people,
+        shown,
+        born_on=born_on,
+        listed=_list_text(listed),
+        animal=animal,
+        records=search.all_records_of(people),
     )
 
 

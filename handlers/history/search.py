@@ -84,6 +84,10 @@ class Search:
     """The patients whose records were read, by id."""
     _keys: set[str] = field(default_factory=set)
     _unread: dict[str, Sequence[Row]] = field(default_factory=dict)
+    _complete_days: set[str] = field(default_factory=set)
+    """The birth dates whose newest records were all read."""
+    _complete_keys: set[str] = field(default_factory=set)
+    """The keys that were read after the newest records of their birth date."""
     _forms: dict[tuple[str, bool], set[Identity]] = field(default_factory=dict)
 
     async def persons(self, criteria: Criteria) -> list[Match]:
@@ -154,6 +158,13 @@ class Search:
                 found.append((is_linked, score, _match(one, form, score, is_exact=False)))
         return [match for *_, match in sorted(found, key=lambda one: one[:2], reverse=True)]
 
+    def all_records_of(self, people: Sequence[str]) -> Sequence[Row] | None:
+        """Return all records of one patient with one key, if this search has read them. A report need not read them again."""
+        if len(people) != 1 or people[0] not in self._complete_keys or people[0] not in self.known:
+            return None
+        entries = self.known[people[0]].entries
+        return [one.row for one in entries] if all(one.key == people[0] for one in entries) else None
+
     def is_one_person(self, found: Sequence[Match]) -> bool:
         """Tell whether two exact matches differ only in that the records of one lack the sex.
 
@@ -183,13 +194,19 @@ class Search:
 
     async def _read_unread(self, days: Iterable[str]) -> None:
         for day in sorted(set(days) - self._unread.keys()):
-            self._unread[day] = (await fills.unread(self.tx, [day], from_on=date.min, to_on=date.max)).rows
+            found = await fills.unread(self.tx, [day], from_on=date.min, to_on=date.max)
+            self._unread[day] = found.rows
+            if found.complete_to is None:
+                self._complete_days.add(day)
 
     async def _read(self, keys: Iterable[str]) -> None:
         if new := [key for key in dict.fromkeys(keys) if key not in self._keys][:_KEYS_MAX]:
             self._keys.update(new)
             unread = [row for rows in self._unread.values() for row in rows]
-            self.known |= {one.patient_id: one for one in await known_under(self.tx, new, unread)}
+            for one in await known_under(self.tx, new, unread):
+                self.known[one.patient_id] = one
+                if one.entries[0].row["patient_born_on"] in self._complete_days:
+                    self._complete_keys.add(one.entries[0].key)
 
     async def _read_other_birth_dates(self, own: Sequence[Entry]) -> None:
         """Add those who differ only in the birth date. Others of that name are dropped again: a parent would be named too."""

@@ -63,17 +63,25 @@ async def dispensed_to(
     policy: Policy,
     today: date = date.max,
     with_earlier: bool = False,
+    rows: Sequence[Row] | None = None,
 ) -> Dispensings:
     """Return all supplies of these patient ids that were filled between two days, and on request those that may reach into them.
 
-    Records that arrived a moment ago are searched by birth date: ``born_on``, and those in older records.
+    Records that arrived a moment ago are searched by birth date: ``born_on``, and those in older records. Nothing is searched if
+    ``rows`` has all their records.
 
     Raises:
         Refuse: There are more than ``FILLS_MAX``.
     """
     first_day = from_on.isoformat()
     reach = max(REACH_DAYS, policy.alert_window_days) if with_earlier else 0
-    read = await _read(tx, people, born_on, date.fromisoformat(plus(first_day, -reach)), to_on)
+    reach_on = plus(first_day, -reach)
+    read: tuple[Sequence[Read], datetime | None] | None
+    if rows is not None and len(rows) <= _ROWS_MAX:
+        last_day = to_on.isoformat()
+        read = _newest_first((record_in(row), row) for row in rows if reach_on <= row["filled_on"] <= last_day), None
+    else:
+        read = await _read(tx, people, born_on, date.fromisoformat(reach_on), to_on)
     if read is None and with_earlier:
         read, with_earlier = await _read(tx, people, born_on, from_on, to_on), False
     count = 0 if read is None else sum(record.filled_on >= first_day for record, _ in read[0])
@@ -104,7 +112,11 @@ async def _read(
         return await _read(tx, people, others.union(born_on), from_on, to_on)
     records = [(record_in(row), row) for row in (*known, *unread.rows)]
     found = {record.key: (record, row) for record, row in records if owned.has(record)}
-    return sorted(found.values(), key=lambda one: (one[0].filled_on, one[0].key), reverse=True), unread.complete_to
+    return _newest_first(found.values()), unread.complete_to
+
+
+def _newest_first(found: Iterable[Read]) -> list[Read]:
+    return sorted(found, key=lambda one: (one[0].filled_on, one[0].key), reverse=True)
 
 
 async def dispensed_by(

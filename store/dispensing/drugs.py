@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
-from typing import Literal, NamedTuple, get_args
+from typing import Literal, NamedTuple, cast, get_args
 
 from store.contract import Row, Transaction, Value, as_moment, as_text
 from store.fields import read
@@ -137,7 +137,7 @@ async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] |
     rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
-    known = {row["ndc"]: _familiar(row) for row in rows}
+    known = {row["ndc"]: _familiar(cast("Hashable", row)) for row in rows}
     return {ndc: drug for ndc in ndcs if (drug := in_force(known, ndc)) is not None}
 
 
