@@ -1,5 +1,5 @@
 # Each target is deploy/setup and one command; where make is missing, run the two by hand.
-.PHONY: help setup setup-run docs demo simulate faults cluster up fuzz test test-rabbitmq4 check bench bundle image clean
+.PHONY: help setup setup-run docs demo simulate faults cluster up fuzz test test-rabbitmq4 check format bench bundle image clean
 BIN := .venv/bin
 
 help:  ## this list
@@ -37,6 +37,10 @@ check: setup  ## style, types, who may import whom
 	@$(BIN)/ruff format --check .
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports
+
+format: setup  ## sort the imports and format the code
+	@$(BIN)/ruff check --select I --fix .
+	@$(BIN)/ruff format .
 
 docs: setup  ## write the tables in docs/ and the broker's definitions from the code
 	@$(BIN)/python -m docs.generate
