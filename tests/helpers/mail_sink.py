@@ -9,9 +9,12 @@ async with MailSink() as sink:
 from __future__ import annotations
 
 import asyncio
+import base64
 import email
 import ssl
 import subprocess
+import time
+from collections import deque
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -23,6 +26,11 @@ from aiosmtpd.smtp import SMTP, AuthResult, Envelope, LoginPassword, Session
 from notifier.render import Mail
 
 Stage = Literal["connect", "ehlo", "starttls", "auth", "mail", "rcpt", "data", "content", "rset"]
+
+TOO_MANY_AT_ONCE = "432 4.3.2 Concurrent connections limit exceeded"
+"""Microsoft 365, above three connections."""
+TOO_FAST = "454 Throttling failure: Maximum sending rate exceeded"
+"""Amazon SES, above the account's rate."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,12 +83,25 @@ class MailSink:
         tls_context: offers STARTTLS with it.
         login: (user, password) it insists on.
         smtputf8: offers international addresses.
+        tokens: it insists on XOAUTH2, with one of these access tokens.
+        at_once: it works on so many mails at a time. Others get ``too_many`` after their content.
+        rate: (mails, seconds): it accepts so many mails in any such time by ``clock``. Others get ``too_fast``.
+        seconds_each: how long it works on a mail.
     """
 
     tls_context: ssl.SSLContext | None = None
     login: tuple[str, str] | None = None
     smtputf8: bool = True
     port: int = 0
+    tokens: set[str] | None = None
+    at_once: int | None = None
+    rate: tuple[int, float] | None = None
+    seconds_each: float = 0.0
+    too_many: str = TOO_MANY_AT_ONCE
+    too_fast: str = TOO_FAST
+    clock: Callable[[], float] = time.monotonic
+    throttled: int = 0
+    """How often it answered ``too_many`` or ``too_fast``."""
     mails: list[ReceivedMail] = field(default_factory=list)
     connections: int = 0
     commands: list[str] = field(default_factory=list)
@@ -89,6 +110,8 @@ class MailSink:
     silent: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when a conversation has fallen silent, as it was told to."""
     _faults: list[_Fault] = field(default_factory=list)
+    _in_work: int = 0
+    _accepted_at: deque[float] = field(default_factory=deque)
     _open: set[_Conversation] = field(default_factory=set)
     _server: asyncio.Server | None = None
 
@@ -118,6 +141,31 @@ class MailSink:
                         self._faults.remove(fault)
                 return fault.action
         return None
+
+    async def work(self) -> Say | None:
+        """Work on a mail, or return the reply of the limit that it exceeds."""
+        is_too_many = self.at_once is not None and self._in_work >= self.at_once
+        if is_too_many or not self._is_within_rate():
+            self.throttled += 1
+            return Say(self.too_many if is_too_many else self.too_fast)
+        if self.seconds_each:
+            self._in_work += 1
+            try:
+                await asyncio.sleep(self.seconds_each)
+            finally:
+                self._in_work -= 1
+        return None
+
+    def _is_within_rate(self) -> bool:
+        if self.rate is None:
+            return True
+        (most, seconds), now = self.rate, self.clock()
+        while self._accepted_at and self._accepted_at[0] <= now - seconds:
+            self._accepted_at.popleft()
+        if len(self._accepted_at) >= most:
+            return False
+        self._accepted_at.append(now)
+        return True
 
     def keep(self, envelope: Envelope) -> None:
         content = bytes(envelope.original_content or b"")
@@ -153,12 +201,17 @@ class _Keeper:
         self._sink = sink
 
     async def handle_DATA(self, server: _Conversation, session: Session, envelope: Envelope) -> str:  # noqa: N802
-        fault = self._sink.next_fault("content", " ".join(envelope.rcpt_tos))
+        fault = self._sink.next_fault("content", " ".join(envelope.rcpt_tos)) or await self._sink.work()
         if fault is None or (isinstance(fault, HangUp | Stall) and fault.keep):
             self._sink.keep(envelope)
         if fault is None:
             return "250 2.0.0 OK queued"
         return await server.act(fault) or ""
+
+    async def auth_XOAUTH2(self, server: _Conversation, arguments: list[str]) -> AuthResult:  # noqa: N802
+        user, bearer, *_ = base64.b64decode(arguments[1]).decode().split("\x01")
+        is_known = user.startswith("user=") and bearer.removeprefix("auth=Bearer ") in (self._sink.tokens or ())
+        return AuthResult(success=is_known, handled=False, auth_data=user)
 
 
 class _Conversation(SMTP):
@@ -170,7 +223,8 @@ class _Conversation(SMTP):
             hostname="sink.example.org",
             enable_SMTPUTF8=sink.smtputf8,
             tls_context=sink.tls_context,
-            auth_required=sink.login is not None,
+            auth_required=sink.login is not None or sink.tokens is not None,
+            auth_exclude_mechanism=["XOAUTH2"] if sink.tokens is None else ["LOGIN", "PLAIN"],
             authenticator=(lambda *args: sink.authenticate(args[4])) if sink.login else None,
         )
         for stage in ("ehlo", "starttls", "auth", "mail", "rcpt", "data", "rset"):
