@@ -12,17 +12,19 @@ from __future__ import annotations
 
 import base64
 import binascii
+import hmac
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
+from hashlib import blake2b
 from threading import BoundedSemaphore
 
 from argon2 import PasswordHasher
 from argon2.exceptions import InvalidHashError, VerificationError
 from nacl.exceptions import CryptoError
-from nacl.public import PrivateKey, PublicKey, SealedBox
+from nacl.public import Box, PrivateKey, PublicKey, SealedBox
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError, field_serializer
 
 from messages.envelope import Envelope
@@ -78,7 +80,7 @@ class SealingKey:
 
     def encrypt(self, text: str) -> str:
         """Encrypt a text that only the workers can read."""
-        return f"{self.key_id}.{base64.urlsafe_b64encode(self.seal_bytes(text.encode())).decode().rstrip('=')}"
+        return _as_field(self.key_id, self.seal_bytes(text.encode()))
 
     def seal_bytes(self, content: bytes) -> bytes:
         """Encrypt any content, such as the body of a message."""
@@ -142,6 +144,21 @@ class Vault:
         """Return whether there is a key to seal with."""
         return bool(self._keys)
 
+    def has_key(self, key_id: str) -> bool:
+        """Return whether there is a key with this id."""
+        return key_id in self._keys
+
+    def seal_repeatably(self, contents: Contents, key_id: str) -> str:
+        """Seal a secret so that the same contents and key always give the same box.
+
+        It is libsodium's sealed box. Only its one-time key is not random, but an HMAC of the contents under the private key.
+        So without the private key, nobody can test a guessed password against the box or against a digest of it.
+        """
+        key, text = self._keys[key_id], contents.model_dump_json().encode()
+        once = PrivateKey(hmac.digest(bytes(key), b"repeatable box\0" + text, "sha256"))
+        nonce = blake2b(bytes(once.public_key) + bytes(key.public_key), digest_size=Box.NONCE_SIZE).digest()
+        return _as_field(key_id, bytes(once.public_key) + Box(once, key.public_key).encrypt(text, nonce).ciphertext)
+
     def seal_bytes(self, content: bytes) -> tuple[str, bytes]:
         """Seal any content with the newest key. Return the key's id and the box."""
         key = self.sealing_key
@@ -183,6 +200,10 @@ class Vault:
     @cached_property
     def _hash_of_nobody(self) -> str:
         return self.hash(secrets.token_urlsafe(32))
+
+
+def _as_field(key_id: str, box: bytes) -> str:
+    return f"{key_id}.{base64.urlsafe_b64encode(box).decode().rstrip('=')}"
 
 
 def _in_old_sealing(text: str, envelope: Envelope, sealed_at: datetime | None) -> Contents:

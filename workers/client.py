@@ -10,6 +10,7 @@ message has no further effect.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -21,7 +22,7 @@ from urllib.parse import unquote, urlsplit
 import aio_pika
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage, HeadersType
 from aio_pika.exceptions import AMQPError, PublishError
-from aiormq.exceptions import ChannelAccessRefused
+from aiormq.exceptions import ChannelAccessRefused, ChannelPreconditionFailed
 from tenacity import stop_after_attempt
 from uuid_utils import uuid7
 
@@ -29,7 +30,7 @@ from handlers.secrets import SealingKey
 from messages.answer import Answer
 from messages.codec import encode
 from messages.envelope import MESSAGE_ID_BYTES_MAX
-from messages.errors import BrokerAway, Invalid, Misconfigured, NotAuthorised
+from messages.errors import BrokerAway, Invalid, Malformed, Misconfigured, NotAuthorised
 from messages.message import Message, is_private
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
@@ -50,6 +51,22 @@ def new_message_id() -> str:
 def _as_text(file_name: str) -> str:
     """Return a file name that AMQP accepts. Each byte that is not UTF-8 becomes ``?``."""
     return file_name.encode("utf-8", "replace").decode()
+
+
+@contextmanager
+def _refusing_too_large(size: int) -> Iterator[None]:
+    """Turn RabbitMQ's refusal of a large body into an error that is not repeated.
+
+    RabbitMQ closes the channel, so other messages on it get the same error. Only their size tells them apart.
+    """
+    try:
+        yield
+    except ChannelPreconditionFailed as error:
+        found = re.search(r"larger than (?:configured )?max size (\d+)", str(error))
+        if found is None or size <= int(found[1]):
+            raise
+        text = f"The body is larger than {found[1]} bytes, the max_message_size of RabbitMQ."
+        raise Malformed(text, field="body", code="body_too_large") from error
 
 
 class Publisher:
@@ -186,6 +203,7 @@ class Publisher:
         Raises:
             BrokerAway: not confirmed. It may have arrived, so publish it again with the same ``message_id``.
             Invalid: the ``message_id`` is too long for AMQP.
+            Malformed: the body is larger than RabbitMQ's ``max_message_size``.
             NotAuthorised: RabbitMQ does not let this user publish this kind.
             Misconfigured: RabbitMQ has no queue for this kind and no alternate exchange.
         """
@@ -211,7 +229,7 @@ class Publisher:
 
         async def publish() -> None:
             channel = await self._channel.open()
-            with as_broker_away():
+            with as_broker_away(), _refusing_too_large(len(body)):
                 exchange = await channel.get_exchange(INBOUND, ensure=False)
                 await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)
 

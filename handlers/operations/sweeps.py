@@ -11,6 +11,7 @@ from handlers import needs
 from handlers.context import Context
 from handlers.digest import DigestContext, sections
 from handlers.sweeps import ChoreSweep, daily, every
+from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
 
 
@@ -56,11 +57,16 @@ async def _refused(context: Context) -> int:
     return await retention.forget_refused(context.tx, _midnight(context, context.policy.refused_days), page=_PAGE)
 
 
+async def _sealings(context: Context) -> int:
+    """Delete how old HTTP requests were sealed. The inbox no longer recognizes their messages."""
+    return await sealings.forget(context.tx, _midnight(context, context.policy.inbox_days), page=_PAGE)
+
+
 def _midnight(context: Context, days_ago: int) -> datetime:
     return context.policy.day_begins(context.today - timedelta(days=days_ago))
 
 
-RETENTION = ChoreSweep("retention", time(3, 30), (_sent, _refused, _messages))
+RETENTION = ChoreSweep("retention", time(3, 30), (_sent, _refused, _messages, _sealings))
 
 
 # What needs a person at once is e-mailed to the operators on call: once when it begins, and once when it is over.

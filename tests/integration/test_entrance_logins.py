@@ -54,3 +54,33 @@ async def test_a_changed_password_is_refused_when_the_connection_is_lost(logins,
     await publisher.close()
     with pytest.raises(NotAuthorised):
         await logins.publisher(basic(user, PASSWORD), "127.0.0.1")
+
+
+@pytest.mark.parametrize("withdrawn", ["password", "permissions"])
+async def test_a_withdrawn_login_is_refused_within_a_minute(rabbitmq, amqp_url, user, withdrawn):
+    """Also for a request that logged in before, and whose body came slowly."""
+    seconds, login, name = [0.0], basic(user, PASSWORD), quote(user, safe="")
+    logins = BrokerLogins(amqp_url, clock=lambda: seconds[0])
+    try:
+        await logins.publisher(login, "127.0.0.1")
+        if withdrawn == "password":
+            ask_management(rabbitmq, "PUT", f"/api/users/{name}", b'{"password": "another", "tags": ""}')
+        else:
+            ask_management(rabbitmq, "DELETE", f"/api/permissions{urlsplit(amqp_url).path}/{name}")
+        seconds[0] = 59.0
+        with pytest.raises(NotAuthorised):
+            async with logins.sending(login, "127.0.0.1"):
+                pass
+        with pytest.raises(NotAuthorised):
+            await logins.publisher(login, "127.0.0.1")
+    finally:
+        await logins.close()
+
+
+async def test_a_deleted_user_is_refused_and_not_told_to_try_again(logins, rabbitmq, user):
+    with pytest.raises(NotAuthorised) as refused:
+        async with logins.sending(basic(user, PASSWORD), "127.0.0.1") as publisher:
+            ask_management(rabbitmq, "DELETE", f"/api/users/{quote(user, safe='')}")
+            await publisher.publish_body("ticket.opened", b"{}", content_type="application/json", message_id="m1")
+    assert refused.value.code == "login_refused"
+    ask_management(rabbitmq, "PUT", f"/api/users/{quote(user, safe='')}", b'{"password": "another", "tags": ""}')

@@ -42,11 +42,11 @@ async def send_new_files(folder: Path, publisher: Publisher, *, bytes_max: int, 
 async def _send(file: Path, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> None:
     try:
         body = packed(file, use_gzip=None, bytes_max=bytes_max)
+        name = hashlib.sha256(os.fsencode(file.name) + b"\0" + body.wire).hexdigest()
+        answer = await ask_about(publisher, file, body, message_id=f"file-{name}", timeout_seconds=timeout_seconds)
     except Malformed as error:
         _write_report(file, f"{_printable(str(error))}\n")
         return
-    name = hashlib.sha256(os.fsencode(file.name) + b"\0" + body.wire).hexdigest()
-    answer = await ask_about(publisher, file, body, message_id=f"file-{name}", timeout_seconds=timeout_seconds)
     if answer.is_final:
         _write_report(file, _text(_printable(file.name), answer))
         say(f"{_printable(file.name)}: {answer.status.replace('_', ' ')}")

@@ -6,7 +6,8 @@ import asyncio
 import base64
 import binascii
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from ipaddress import ip_network
 
@@ -17,8 +18,11 @@ from messages.errors import BrokerAway, Misconfigured, NotAuthorised, Permanent
 from workers.client import Publisher
 
 _LOGINS_MAX = 500
-_CONNECTION_SECONDS = 600.0
-_REQUEST_SECONDS_MAX = 300.0
+_CONNECTION_SECONDS = 45.0
+"""How long RabbitMQ's check of a login counts. It does not check the password of an open connection again."""
+_IDLE_SECONDS = 600.0
+_REQUEST_SECONDS_MAX = 120.0
+"""The longest time for publishing a message and waiting for its answer."""
 _KEYS_MAX = 10_000
 _LOGIN_CHARS_MAX = 4096  # In base64. RabbitMQ drops a connection whose first frame is longer than 4,096 bytes.
 _SENDING = (50.0, 200)
@@ -76,7 +80,7 @@ class _Connection:
 class BrokerLogins:
     """Keep a connection to RabbitMQ for each login. RabbitMQ checks the password, and what the user may send.
 
-    A connection is used for ten minutes. Then RabbitMQ checks the password again.
+    A connection takes new messages for less than a minute. Then a new one is opened, so RabbitMQ checks the login again.
     """
 
     def __init__(
@@ -88,8 +92,8 @@ class BrokerLogins:
         self._sealing_key = sealing_key
         self._clock = clock
         self._known: dict[tuple[str, str], _Connection] = {}
-        self._retired: list[_Connection] = []
-        """Connections that no new request uses. They close when their last request must have ended."""
+        self._retired: list[tuple[float, Publisher]] = []
+        """Connections that no new request uses, each with the time when its last request must have ended."""
         self._sending = RateLimit(*_SENDING, clock)
         self._failed = RateLimit(*_FAILED_LOGINS, clock)
         self._opening = asyncio.Semaphore(_OPENING_MAX)
@@ -106,65 +110,97 @@ class BrokerLogins:
             TooMany: this address gave too many wrong passwords, or this user sends too fast.
             BrokerAway: RabbitMQ does not answer.
         """
+        publisher = await self._checked(_login(authorization), address)
+        if wait := self._sending.wait_seconds(publisher.user):
+            raise TooMany("This user sends too many messages.", wait_seconds=wait)
+        self._sending.count(publisher.user)
+        return publisher
+
+    @asynccontextmanager
+    async def sending(self, authorization: str, address: str) -> AsyncIterator[Publisher]:
+        """Provide the connection at the moment of publishing. A slow body may come minutes after ``publisher`` was called.
+
+        Raises the same errors, but does not count another message.
+        """
         login = _login(authorization)
+        publisher = await self._checked(login, address)
+        try:
+            yield publisher
+        except BrokerAway:  # RabbitMQ closes the connections of a user that is deleted
+            await self._renew(login)
+            raise
+
+    async def _checked(self, login: tuple[str, str], address: str) -> Publisher:
+        """Return an open connection whose login RabbitMQ has checked within the last minute."""
         await self._close_old()
-        if login not in self._known:
+        if not self._is_fresh(login):
             async with self._opening:
-                if login not in self._known:  # another request was faster
+                if login not in self._known:
                     await self._open(login, _network(address))
+                elif not self._is_fresh(login):  # otherwise another request was faster
+                    await self._renew(login)
         known = self._known.get(login)
         if known is None:
             raise BrokerAway("The connection to RabbitMQ was lost.")
         try:
             await known.publisher.connect()
         except Misconfigured:  # the connection was lost, and the password is no longer right
-            self._known.pop(login, None)
+            self._retire(login)
             raise _refused() from None
-        if wait := self._sending.wait_seconds(known.publisher.user):
-            raise TooMany("This user sends too many messages.", wait_seconds=wait)
-        self._sending.count(known.publisher.user)
         return known.publisher
 
+    def _is_fresh(self, login: tuple[str, str]) -> bool:
+        return login in self._known and self._clock() - self._known[login].opened_at < _CONNECTION_SECONDS
+
     async def _open(self, login: tuple[str, str], network: str) -> None:
-        """Let RabbitMQ check a login. It counts as wrong until then, so that parallel attempts count, too."""
+        """Let RabbitMQ check a new login. It counts as wrong until then, so that parallel attempts count, too."""
         if wait := self._failed.wait_seconds(network):
             raise TooMany("Too many wrong passwords came from this address.", wait_seconds=wait)
         self._failed.count(network)
-        user, password = login
-        url = self._url.with_user(user).with_password(password)
-        publisher = Publisher(str(url), app_id="pmp-http", attempts_max=2, sealing_key=self._sealing_key)
         try:
-            await publisher.connect()
-        except Misconfigured:
-            raise _refused() from None
+            await self._renew(login)
         except BrokerAway:
             self._failed.take_back(network)
             raise
         self._failed.take_back(network)
-        if login in self._known:  # another request was faster
+
+    async def _renew(self, login: tuple[str, str]) -> None:
+        """Open a new connection. A known login is no guess, so wrong passwords from its address do not hold it up."""
+        user, password = login
+        url = self._url.with_user(user).with_password(password)
+        publisher = Publisher(str(url), app_id="pmp-http", attempts_max=2, sealing_key=self._sealing_key)
+        before, opened_at = self._known.get(login), self._clock()
+        try:
+            await publisher.connect()
+        except Misconfigured:
+            self._retire(login)
+            raise _refused() from None
+        if login in self._known and self._known[login] is not before:  # another request was faster
             await publisher.close()
         else:
-            self._known[login] = _Connection(publisher, self._clock())
+            self._retire(login)
+            self._known[login] = _Connection(publisher, opened_at)
+
+    def _retire(self, login: tuple[str, str]) -> None:
+        if (known := self._known.pop(login, None)) is not None:
+            self._retired.append((self._clock() + _REQUEST_SECONDS_MAX, known.publisher))
 
     async def _close_old(self) -> None:
-        """Retire connections after their time, and the oldest one if there are too many."""
+        """Retire idle connections, and the oldest one if there are too many."""
         now = self._clock()
         for login, known in list(self._known.items()):  # oldest first
-            if now - known.opened_at < _CONNECTION_SECONDS and len(self._known) < _LOGINS_MAX:
+            if now - known.opened_at < _IDLE_SECONDS and len(self._known) < _LOGINS_MAX:
                 break
-            self._retired.append(self._known.pop(login))
-        ended = [one for one in self._retired if now - one.opened_at > _CONNECTION_SECONDS + _REQUEST_SECONDS_MAX]
-        self._retired = [one for one in self._retired if one not in ended]
-        for one in ended:
-            await one.publisher.close()
+            self._retire(login)
+        while self._retired and self._retired[0][0] < now:
+            await self._retired.pop(0)[1].close()
 
     async def close(self) -> None:
         """Close all connections."""
-        connections = [*self._known.values(), *self._retired]
-        self._known.clear()
-        self._retired.clear()
-        for one in connections:
-            await one.publisher.close()
+        for login in list(self._known):
+            self._retire(login)
+        while self._retired:
+            await self._retired.pop()[1].close()
 
 
 def _network(address: str) -> str:

@@ -7,16 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections import OrderedDict, defaultdict
-from contextlib import suppress
+from collections import defaultdict
+from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.message import Message as Headers
 from functools import partial
-from hashlib import blake2b
 
 from pydantic import JsonValue
-from pydantic_core import from_json, to_json
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect, Request
@@ -31,12 +29,13 @@ from messages.codec import Limits, decode
 from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import MESSAGE_ID_BYTES_MAX, Envelope
 from messages.errors import Invalid, Malformed, Misconfigured, Permanent, PmpError, Transient, UnknownKind
-from messages.message import Message, is_sealed, kinds, sealed_fields
+from messages.message import Message, kinds
 from store.contract import Store
 from store.messaging import inbox
 from workers.client import DIRECT_REPLY, Publisher
 from workers.web.broker_logins import BrokerLogins, TooMany
 from workers.web.guide.pages import guide_routes
+from workers.web.request_secrets import RequestSecrets
 
 _WAIT_SECONDS, _WAIT_SECONDS_MAX = 10, 60
 _BODY_SECONDS = 120.0
@@ -45,7 +44,6 @@ _CHECK_BYTES_MAX, _UNPACKED_CHECK_BYTES_MAX = 100_000, 1_000_000
 """A check needs no login, so it must be cheap."""
 _DISPOSITION_MAX = 2000
 """Python needs seconds for a header of 60 KB with many semicolons. Meanwhile nobody else gets an answer."""
-_SEALED_BYTES_MAX = 16 * 1024 * 1024
 _CHECKED_AT_ONCE = 2
 _READ_AT_ONCE = 8
 """The bodies of one user that are read at the same time. Each may have 15 MiB."""
@@ -66,8 +64,6 @@ class Entrance:
         self._store = store
         self._programme = programme
         self._limits = limits
-        self._sealed = OrderedDict[bytes, bytes]()
-        """The sealed form of bodies with secrets. A repeated request must have the same bytes as the first one."""
         self._checking = asyncio.Semaphore(_CHECKED_AT_ONCE)
         self._reading = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(_READ_AT_ONCE))
 
@@ -93,15 +89,17 @@ class Entrance:
         if model is None:
             raise UnknownKind("There is no kind of message with this name.", field="kind")
         if "check" in request.query_params:
-            envelope = await self._envelope(request, model, "", "check", _CHECK_BYTES_MAX)
+            secrets = await self._read(request, model, "", "check", _CHECK_BYTES_MAX)
             async with self._checking:
-                return JSONResponse(await asyncio.to_thread(self._check, envelope))
+                return JSONResponse(await asyncio.to_thread(self._check, secrets.sealed_now()))
         publisher, key = await self.login(request), _key(request.headers.get("idempotency-key", ""))
         async with self._reading[publisher.user]:
             most = self._limits.body_bytes_max(model.kind)
-            envelope = await self._envelope(request, model, publisher.user, key, most)
-        await asyncio.to_thread(decode, envelope, self._limits)
-        return _answered(await _send(publisher, envelope, _wait_seconds(request)), key)
+            secrets = await self._read(request, model, publisher.user, key, most)
+        await asyncio.to_thread(decode, secrets.sealed_now(), self._limits)
+        envelope = await secrets.sealed_as_at_first(self._store)
+        async with self.sending(request) as publisher:
+            return _answered(await _send(publisher, envelope, _wait_seconds(request)), key)
 
     async def _get_answer(self, request: Request) -> Response:
         """Return the answer to one's own message."""
@@ -117,18 +115,21 @@ class Entrance:
 
     async def login(self, request: Request) -> Publisher:
         """Return the connection with the client's own login."""
-        address = request.client.host if request.client else ""
-        return await self._logins.publisher(request.headers.get("authorization", ""), address)
+        return await self._logins.publisher(*_client(request))
 
-    async def _envelope(self, request: Request, model: type[Message], sender: str, key: str, most: int) -> Envelope:
-        """Read the body. Seal the secrets in it."""
+    def sending(self, request: Request) -> AbstractAsyncContextManager[Publisher]:
+        """Return the connection for a request that has logged in, and whose body is read."""
+        return self._logins.sending(*_client(request))
+
+    async def _read(self, request: Request, model: type[Message], sender: str, key: str, most: int) -> RequestSecrets:
+        """Read the body. It may have passwords: the connection is encrypted, or does not leave this machine."""
         envelope = Envelope(
             message_id=key, kind=model.kind, sender=sender, body=await read_body(request, most),
             content_type=request.headers.get("content-type", ""),
             content_encoding=request.headers.get("content-encoding", ""),
             file_name=file_name_in(request.headers.get("content-disposition", "")),
         )  # fmt: skip
-        return self._with_sealed_secrets(envelope, model)
+        return RequestSecrets(envelope, self._programme.vault, datetime.now(UTC))
 
     def _check(self, envelope: Envelope) -> dict[str, JsonValue]:
         """Return the report on an ASAP file. A JSON body without errors is accepted."""
@@ -138,38 +139,10 @@ class Entrance:
             return check_file(message.body, rules).as_json()
         return {"status": "accepted", "kind": envelope.kind, "text": "The fields are correct. Nothing was sent."}
 
-    def _with_sealed_secrets(self, envelope: Envelope, model: type[Message]) -> Envelope:
-        """Seal the passwords that came in plain text. The connection is encrypted, or does not leave this machine."""
-        names = sealed_fields(model)
-        if not names:
-            return envelope
-        if envelope.content_encoding:
-            raise Malformed(
-                "Send this kind without a content encoding.", field="content_encoding", code="wrong_content_encoding"
-            )
-        if not envelope.sender:  # a check is never repeated
-            return replace(envelope, body=self._seal(envelope, names))
-        known = blake2b(repr((envelope.key, envelope.digest())).encode()).digest()
-        if known not in self._sealed:
-            self._sealed[known] = self._seal(envelope, names)
-            while sum(map(len, self._sealed.values())) > _SEALED_BYTES_MAX:
-                self._sealed.popitem(last=False)
-        return replace(envelope, body=self._sealed[known])
 
-    def _seal(self, envelope: Envelope, names: frozenset[str]) -> bytes:
-        try:
-            fields = from_json(envelope.body)
-        except ValueError:
-            return envelope.body  # the next check explains what is wrong with it
-        if not isinstance(fields, dict):
-            return envelope.body
-        plain = {name: fields[name] for name in names & fields.keys() if isinstance(fields[name], str)}
-        seal = partial(
-            self._programme.vault.sealing_key.seal, sender=envelope.sender, kind=envelope.kind,
-            message_id=envelope.message_id, sealed_at=datetime.now(UTC),
-        )  # fmt: skip
-        sealed = {name: seal(secret) for name, secret in plain.items() if not is_sealed(secret)}
-        return to_json(fields | sealed) if sealed else envelope.body
+def _client(request: Request) -> tuple[str, str]:
+    """Return the client's header with its login, and its address."""
+    return request.headers.get("authorization", ""), request.client.host if request.client else ""
 
 
 async def _send(publisher: Publisher, envelope: Envelope, wait_seconds: float) -> Answer | None:

@@ -46,7 +46,7 @@ def fhir(entrance: Entrance, store: Store) -> Mount:
 
 async def _history(entrance: Entrance, store: Store, request: Request) -> Response:
     """Ask the workers for a patient, and return their answer in FHIR."""
-    publisher = await entrance.login(request)
+    await entrance.login(request)
     question = read_question(await read_body(request, _BODY_BYTES_MAX))
 
     async def find(tx: Transaction) -> tuple[str, str | None]:
@@ -55,7 +55,7 @@ async def _history(entrance: Entrance, store: Store, request: Request) -> Respon
 
     requester, on_behalf_of = await store.read(find)
     try:
-        async with asyncio.timeout(_WAIT_SECONDS):
+        async with asyncio.timeout(_WAIT_SECONDS), entrance.sending(request) as publisher:
             if choice := question.choice:
                 answer = await HistoryClient(publisher, requester, choice.request_id).choose(choice.persons)
             else:

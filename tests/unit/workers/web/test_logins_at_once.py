@@ -7,8 +7,9 @@ import base64
 
 import pytest
 
+from messages.errors import Misconfigured, NotAuthorised
 from workers.client import Publisher
-from workers.web.broker_logins import BrokerLogins
+from workers.web.broker_logins import BrokerLogins, TooMany
 
 
 async def test_clients_of_one_address_wait_while_others_log_in(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -22,3 +23,19 @@ async def test_clients_of_one_address_wait_while_others_log_in(monkeypatch: pyte
     headers = ["Basic " + base64.b64encode(f"pharmacy-{no}:secret".encode()).decode() for no in range(50)]
     opened = await asyncio.gather(*(logins.publisher(header, "192.0.2.1") for header in headers))
     assert len({one.user for one in opened}) == 50
+
+
+async def test_wrong_passwords_of_a_neighbor_do_not_hold_up_the_next_check_of_a_login(monkeypatch):
+    async def connect(publisher):
+        if publisher.user == "gone":
+            raise Misconfigured("refused")
+
+    monkeypatch.setattr(Publisher, "connect", connect)
+    seconds = [0.0]
+    logins = BrokerLogins("amqp://localhost/", clock=lambda: seconds[0])
+    good, gone = ("Basic " + base64.b64encode(login).decode() for login in (b"good:secret", b"gone:secret"))
+    first = await logins.publisher(good, "192.0.2.1")
+    seconds[0] = 59.0
+    refusals = await asyncio.gather(*(logins.publisher(gone, "192.0.2.1") for _ in range(11)), return_exceptions=True)
+    assert [type(one) for one in refusals] == [NotAuthorised] * 10 + [TooMany]
+    assert await logins.publisher(good, "192.0.2.1") is not first

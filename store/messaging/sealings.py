@@ -1,0 +1,30 @@
+"""Remember how the HTTP API first sealed the secrets of a request. Nothing here depends on the secrets."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from store.contract import Transaction, as_moment, as_text
+
+
+@dataclass(frozen=True, slots=True)
+class Sealing:
+    """The key and the time in the sealed boxes of one message."""
+
+    key_id: str
+    sealed_at: datetime
+
+
+async def first(tx: Transaction, sender: str, message_id: str, new: Sealing) -> Sealing:
+    """Return the first sealing of a message. If it has none, ``new`` is stored and returned."""
+    await tx.run(
+        "sealings.add", sender=sender, message_id=message_id, key_id=new.key_id, sealed_at=as_text(new.sealed_at)
+    )
+    row = await tx.row("sealings.one", sender=sender, message_id=message_id)
+    return new if row is None else Sealing(row["key_id"], as_moment(row["sealed_at"]))
+
+
+async def forget(tx: Transaction, before: datetime, *, page: int) -> int:
+    """Delete the next old sealings. Return how many."""
+    return await tx.run("sealings.forget", before=as_text(before), most=page)

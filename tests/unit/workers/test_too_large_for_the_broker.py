@@ -1,0 +1,32 @@
+"""A body above RabbitMQ's max_message_size is refused. The text of the error is from a real broker."""
+
+from unittest.mock import AsyncMock
+
+import pytest
+from aiormq.exceptions import ChannelPreconditionFailed
+
+from messages.errors import Malformed
+from workers.broker.channel import PublishingChannel
+from workers.client import Publisher
+from workers.web.entrance import on_error
+
+TEXT = "PRECONDITION_FAILED - message size 2049 is larger than configured max size 2048"
+
+
+async def publish(monkeypatch, size):
+    channel = AsyncMock()
+    channel.get_exchange.return_value.publish.side_effect = [ChannelPreconditionFailed(TEXT), None]
+    monkeypatch.setattr(PublishingChannel, "open", AsyncMock(return_value=channel))
+    portal = Publisher("amqp://localhost/", app_id="portal")
+    await portal.publish_body("ticket.opened", b" " * size, content_type="application/json", message_id="m1")
+    return channel.get_exchange.return_value.publish.await_count
+
+
+async def test_the_large_body_gets_413_and_the_limit(monkeypatch):
+    with pytest.raises(Malformed, match="2048 bytes") as refused:
+        await publish(monkeypatch, 2049)
+    assert (await on_error(None, refused.value)).status_code == 413
+
+
+async def test_another_message_on_the_closed_channel_is_sent_again(monkeypatch):
+    assert await publish(monkeypatch, 2048) == 2
