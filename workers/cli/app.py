@@ -156,7 +156,9 @@ async def store_of_any_age(settings: Settings) -> AsyncIterator[Store]:
     """
     where = settings.store.get_secret_value()
     if not is_postgres(where) and not Path(where).is_file():  # noqa: ASYNC240 - one look, before anything runs
-        raise Misconfigured("The database does not exist. Check PMP_STORE, or create it with `pmp migrate`.")
+        raise Misconfigured(
+            "The database does not exist. Check PMP_STORE, restore a backup, or create it with `pmp migrate`."
+        )
     async with open_store(settings) as store:
         if not await store.read(age.applied_migrations):
             raise Misconfigured("The database has no tables yet. Create them with `pmp migrate`.")

@@ -27,7 +27,7 @@ def test_the_exit_code_tells_how_urgent_it_is(site: Path, pmp: Pmp) -> None:
     """3 without a database, 0 if all is well, 1 for something today, 2 for something now."""
     assert pmp("health")[:2] == (
         3,
-        "UNKNOWN: The database does not exist. Check PMP_STORE, or create it with `pmp migrate`.\n",
+        "UNKNOWN: The database does not exist. Check PMP_STORE, restore a backup, or create it with `pmp migrate`.\n",
     )
     in_store(site, lambda tx: runs_well(tx, datetime.now(UTC)))
     assert pmp("health")[:2] == (0, "OK: Nothing needs a person\n")
