@@ -8,6 +8,7 @@
     * ``RecipientRefused``: The mail server refuses this address for good.
 * ``Transient``: We wait and try again. No message becomes a dead letter.
     * ``StoreAway``: The database is down, locked, full or restarting.
+        * ``StoreTooSlow``: It answers, but a statement took too long. A message that repeats this alone has failed.
     * ``BrokerAway``: RabbitMQ is down or does not answer.
     * ``MailerMisconfigured``: The mail server refuses our login (454, 530, 535). Sending pauses.
 * ``Misconfigured``: The process does not start (exit code 78).
@@ -96,6 +97,10 @@ class Transient(PmpError):
 
 class StoreAway(Transient):
     """The database cannot run a transaction now."""
+
+
+class StoreTooSlow(StoreAway):
+    """The database answers, but a statement took too long, and not because of a lock. The work itself may be the cause."""
 
 
 class BrokerAway(Transient):

@@ -11,12 +11,13 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
+from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import parse_qs, urlsplit, urlunsplit
 
 import asyncpg
 
-from messages.errors import Misconfigured, StoreAway
+from messages.errors import Misconfigured, StoreAway, StoreTooSlow
 from store.age import refuse_newer_store
 from store.contract import Conflict, Row, Transaction, Value
 from store.statements import INSERT, migrations, script_parts, statements
@@ -46,6 +47,12 @@ _SESSION_LIMITS = {
     "tcp_user_timeout": "30s",
 }
 """Time limits of our sessions, so that a lost machine frees its locks. PMP_STORE can change them: ?lock_timeout=5s."""
+
+_LOCKS_END_FIRST = """
+    SELECT set_config('lock_timeout', (most / 2)::text, false)
+    FROM (SELECT least(nullif(setting::int, 0), $1) AS most FROM pg_settings WHERE name = 'statement_timeout') AS statement
+    WHERE (SELECT setting::int FROM pg_settings WHERE name = 'lock_timeout') NOT BETWEEN 1 AND most - 1
+"""
 
 _LONGEST_WRITER = """
     SELECT host(client_addr) AS machine, application_name, pid, state,
@@ -79,6 +86,7 @@ _AWAY = (
 )
 
 _LOGIN_REFUSED = "refuses the login in PMP_STORE: check user, password, database and its rights"
+_TOO_SLOW = "ended a statement because it took too long"
 _ALLOW_UNVERIFIED = "PMP_UNVERIFIED_HOSTS allows a host without verified TLS."
 _REASONS = (
     (_REFUSED, _LOGIN_REFUSED),
@@ -93,7 +101,7 @@ _REASONS = (
     ),
     (asyncpg.DiskFullError, "has no space left on its disk"),
     (asyncpg.LockNotAvailableError, "works, but another session has locked rows that we need"),
-    (asyncpg.QueryCanceledError, "ended a statement because it took too long"),
+    (asyncpg.QueryCanceledError, _TOO_SLOW),
     (asyncpg.IdleInTransactionSessionTimeoutError, "ended our transaction because it was idle for too long"),
     (ssl.SSLError, "does not agree on TLS, or its certificate is not trusted"),
     ((OSError, TimeoutError, asyncpg.PostgresConnectionError), "cannot be reached, or does not answer in time"),
@@ -162,14 +170,22 @@ class PostgresStore:
 
     def __init__(self, pool: asyncpg.Pool[Any], server: str) -> None:
         self._pool, self._server = pool, server
+        self._reads: set[asyncio.Task[Any]] = set()
+        """The event loop alone would not keep a read whose caller has left."""
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
         return await _run_to_end(self._in_transaction(unit, readonly=False), self._server)
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-        """Implement ``Store.read``."""
-        return await _run_to_end(self._in_transaction(unit, readonly=True), self._server)
+        """Implement ``Store.read``. A cancelled caller leaves at once, although the rollback needs an answer of the server."""
+        task = asyncio.create_task(_with_our_errors(self._in_transaction(unit, readonly=True), self._server))
+        self._reads.add(task)
+        task.add_done_callback(self._reads.discard)
+        try:
+            return await asyncio.shield(task)
+        finally:
+            task.cancel()
 
     async def _in_transaction(self, unit: Callable[[Transaction], Awaitable[T]], *, readonly: bool) -> T:
         isolation = "repeatable_read" if readonly else "read_committed"
@@ -177,7 +193,7 @@ class PostgresStore:
             commit_limit = None
             try:
                 async with connection.transaction(isolation=isolation, readonly=readonly):
-                    result = await unit(PostgresTransaction(cast("asyncpg.Connection[Any]", connection)))
+                    result = await self._in_time(unit(PostgresTransaction(cast("asyncpg.Connection[Any]", connection))))
                     commit_limit = asyncio.get_running_loop().call_later(_COMMIT_SECONDS, connection.terminate)
             except asyncpg.LockNotAvailableError:
                 writer = await connection.fetchrow(_LONGEST_WRITER)
@@ -191,6 +207,15 @@ class PostgresStore:
                 if commit_limit is not None:
                     commit_limit.cancel()
 
+    async def _in_time(self, work: Awaitable[T]) -> T:
+        """Name a time-out of a statement. If the server is away, the rollback fails next, and its error replaces this one."""
+        try:
+            return await work
+        except (asyncpg.QueryCanceledError, TimeoutError) as error:
+            if not _is_from_driver(error):
+                raise
+            raise StoreTooSlow(f"{self._server} {_TOO_SLOW} ({type(error).__name__}).") from None
+
     async def migrate(self) -> Sequence[str]:
         """Implement ``Store.migrate``."""
         return await _run_to_end(self._migrate(), self._server)
@@ -201,7 +226,7 @@ class PostgresStore:
                 await connection.execute("SELECT pg_advisory_xact_lock($1)", _MIGRATION_LOCK)
                 await refuse_newer_store(PostgresTransaction(cast("asyncpg.Connection[Any]", connection)))
                 await connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
-                await connection.execute("SET LOCAL statement_timeout = 0")
+                await connection.execute("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout TO DEFAULT")
                 known = {row["name"] for row in await connection.fetch("SELECT name FROM migrations")}
                 applied = [(name, script) for name, script in migrations("postgres") if name not in known]
                 for name, script in applied:
@@ -225,6 +250,7 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
         pool = await asyncpg.create_pool(
             url,
             connect=_connect,
+            init=_let_locks_end_first,
             reset=_keep_session,
             min_size=1,
             max_size=connections,
@@ -245,6 +271,11 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
     except _AWAY as error:
         raise _store_away(error, server) from error
     return PostgresStore(pool, server)
+
+
+async def _let_locks_end_first(connection: asyncpg.Connection[Any]) -> None:
+    """Wait less long for a lock than for a statement. Otherwise the lock of another session would look like slow work."""
+    await connection.execute(_LOCKS_END_FIRST, _COMMAND_SECONDS * 1000)
 
 
 async def _keep_session(_: asyncpg.Connection[Any]) -> None:
@@ -299,18 +330,30 @@ def _describe_lock(writer: Mapping[str, Any] | None) -> str:
 
 async def _run_to_end(work: Awaitable[T], server: str) -> T:
     """Run the work to its end, even if the caller is cancelled. Replace the driver's errors by ours."""
-    task = asyncio.ensure_future(work)
+    task = asyncio.ensure_future(_with_our_errors(work, server))
     try:
         return await asyncio.shield(task)
     except asyncio.CancelledError:
         with suppress(Exception):
             await task
         raise
+
+
+async def _with_our_errors(work: Awaitable[T], server: str) -> T:
+    try:
+        return await work
     except asyncpg.IntegrityConstraintViolationError as error:
         # The text of the driver's error contains values.
         raise Conflict(f"PostgreSQL refused a key: {error.constraint_name}.") from None
     except _AWAY as error:
+        if isinstance(error, OSError) and not _is_from_driver(error):
+            raise
         raise _store_away(error, server) from None
+
+
+def _is_from_driver(error: Exception) -> bool:
+    """Tell whether the error came through asyncpg. A handler can raise an OSError or a TimeoutError, too."""
+    return any(frame.f_globals.get("__package__") == "asyncpg" for frame, _ in walk_tb(error.__traceback__))
 
 
 def _store_away(error: Exception, server: str) -> StoreAway:

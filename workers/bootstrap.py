@@ -153,11 +153,10 @@ def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -
     url = settings.amqp_url.get_secret_value()
     queues = sorted({queue for family in families() for queue in queues_of(family)})
 
-    quarantine = Quarantine(processor)
+    quarantine = Quarantine(processor, limit=watchdog.limit)
 
     async def handle(batch: Sequence[Delivered]) -> None:
-        with watchdog.limit():
-            await quarantine.process([Delivery(to_envelope(one), one.redelivered) for one in batch])
+        await quarantine.process([Delivery(to_envelope(one), one.redelivered) for one in batch])
 
     def store_as(dead: Dead) -> Handle:
         async def handle_dead(batch: Sequence[Delivered]) -> None:

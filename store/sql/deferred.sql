@@ -16,11 +16,11 @@ UPDATE deferred SET due_at = :later WHERE seq IN (
         AND EXISTS (SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1))
 
 -- name: postpone postgres
-UPDATE deferred SET due_at = :later WHERE seq IN (
+UPDATE deferred SET due_at = :later WHERE seq = ANY(ARRAY(
     SELECT d.seq FROM deferred d WHERE d.seq IN (SELECT seq FROM deferred WHERE due_at <= :now ORDER BY due_at, seq LIMIT 1000)
         AND d.in_line = 1 AND d.gives_up_at > :now
         AND EXISTS (SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1)
-    FOR UPDATE SKIP LOCKED)
+    FOR UPDATE SKIP LOCKED))
 
 -- name: next_in_line
 -- The first message that still waits for the prerequisite is due now.
@@ -42,13 +42,14 @@ RETURNING seq, kind, sender, message_id, properties, body, code, text, attempts,
     waits_for, in_line, (SELECT received_at FROM inbox WHERE inbox.seq = deferred.seq) AS received_at
 
 -- name: lease postgres
+-- The array is made once. With IN, some plans repeat the search for each row, and each search finds the next message.
 UPDATE deferred SET leased_until = :leased_until, attempts = attempts + 1,
     lost_turns = lost_turns + CASE WHEN leased_until IS NULL THEN 0 ELSE 1 END
-WHERE seq IN (
+WHERE seq = ANY(ARRAY(
     SELECT d.seq FROM deferred d WHERE d.due_at <= :now AND (d.leased_until IS NULL OR d.leased_until <= :now)
         AND (d.in_line = 0 OR d.gives_up_at <= :now OR NOT EXISTS (
             SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1))
-    ORDER BY d.due_at, d.seq LIMIT :most FOR UPDATE SKIP LOCKED)
+    ORDER BY d.due_at, d.seq LIMIT :most FOR UPDATE SKIP LOCKED))
 RETURNING seq, kind, sender, message_id, properties, body, code, text, attempts, lost_turns, deferred_at, due_at, gives_up_at,
     waits_for, in_line, (SELECT received_at FROM inbox WHERE inbox.seq = deferred.seq) AS received_at
 
@@ -67,8 +68,9 @@ SELECT waits_for, min(seq) AS first FROM deferred
 WHERE in_line = 1 AND waits_for IN (SELECT value FROM json_each(:things)) GROUP BY waits_for
 
 -- name: lines postgres
-SELECT waits_for, min(seq) AS first FROM deferred
-WHERE in_line = 1 AND waits_for IN (SELECT jsonb_array_elements_text(CAST(:things AS jsonb))) GROUP BY waits_for
+-- The lock keeps the first one in line until the new message stands behind it. So its end makes the new one due.
+SELECT head.waits_for, head.seq AS first FROM jsonb_array_elements_text(CAST(:things AS jsonb)) AS asked (thing), LATERAL (
+    SELECT waits_for, seq FROM deferred WHERE waits_for = asked.thing AND in_line = 1 ORDER BY seq LIMIT 1 FOR UPDATE) AS head
 
 -- name: wake sqlite
 -- The prerequisite exists now, so all messages that wait for it are due.

@@ -12,6 +12,7 @@ from store.messaging import deferred
 from store.messaging.deferred import Deferred
 from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
 from workers.consuming.processor import Processor
+from workers.consuming.time_outs import process_or_fail
 
 _MESSAGES_MAX = 50
 """The service loop notices a stop after so many messages."""
@@ -51,7 +52,7 @@ class DeferredProcessor:
         if message.lost_attempts >= LOST_ATTEMPTS_MAX:
             await self.processor.finish(attempt, after_lost_attempts(message.lost_attempts))
         else:
-            await self.processor.process(attempt)
+            await process_or_fail(self.processor, attempt)
 
     async def _lease(self) -> Deferred | None:
         now = self.processor.clock()

@@ -1,16 +1,19 @@
-"""Run each redelivered message alone, because one of them may have ended the last process."""
+"""Run each redelivered message alone, because one of them may have ended the last process. So do those of a slow batch."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 
 from messages.envelope import Envelope
+from messages.errors import StoreTooSlow
 from store.messaging import inbox
 from store.messaging.inbox import Key
 from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
 from workers.consuming.processor import Processor
+from workers.consuming.time_outs import process_or_fail
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +31,8 @@ class Quarantine:
     processor: Processor
     _numbers: dict[Key, int] = field(default_factory=dict)
     """The numbers of attempts without an outcome. While the store is away, the same attempt is not counted again."""
+    limit: Callable[[], AbstractContextManager[None]] = field(default=nullcontext, kw_only=True)
+    """The time limit of one attempt (``workers.runtime.process.Watchdog``)."""
 
     async def process(self, deliveries: Sequence[Delivery]) -> None:
         """Process deliveries in their order: new ones together, redelivered ones alone.
@@ -38,19 +43,31 @@ class Quarantine:
         for is_redelivered, group in groupby(deliveries, lambda delivery: delivery.is_redelivered):
             envelopes = [delivery.envelope for delivery in group]
             if not is_redelivered:
-                await self.processor.process(Attempt(envelopes, self.processor.clock()))
+                await self._process(Attempt(envelopes, self.processor.clock()))
                 continue
             for envelope in envelopes:
                 await self._process_alone(envelope)
 
+    async def _process(self, attempt: Attempt) -> None:
+        """Process the messages together. After a time-out each runs alone, and only a second time-out counts against it."""
+        try:
+            with self.limit():
+                await self.processor.process(attempt)
+        except StoreTooSlow:
+            for envelope in attempt.envelopes:
+                with self.limit():
+                    await process_or_fail(self.processor, replace(attempt, envelopes=[envelope]))
+
     async def _process_alone(self, envelope: Envelope) -> None:
-        known = await self.processor.store.read(lambda tx: inbox.find_known(tx, *envelope.key))
-        number = await self._count(envelope) if known is None else 1
+        with self.limit():
+            known = await self.processor.store.read(lambda tx: inbox.find_known(tx, *envelope.key))
+            number = await self._count(envelope) if known is None else 1
         attempt = Attempt([envelope], self.processor.clock(), number, is_counted=True)
         if number > LOST_ATTEMPTS_MAX:
-            await self.processor.finish(attempt, after_lost_attempts(number - 1))
+            with self.limit():
+                await self.processor.finish(attempt, after_lost_attempts(number - 1))
         else:
-            await self.processor.process(attempt)
+            await self._process(attempt)
         self._numbers.pop(envelope.key, None)
 
     async def _count(self, envelope: Envelope) -> int:

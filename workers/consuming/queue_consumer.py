@@ -7,20 +7,23 @@ delivered it. If that channel is closed, RabbitMQ delivers the messages again, a
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 import structlog
 from aio_pika.abc import AbstractConnection
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 from aiormq.abc import AbstractChannel, DeliveredMessage
+from tenacity.stop import stop_base, stop_never, stop_when_event_set
 
 from messages.codec import unpacked_size
 from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
 from workers.broker.connection import as_broker_away, open_connection
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
+from workers.runtime.retry import retrying
 from workers.runtime.service_loop import Failures
 
 log = structlog.get_logger("pmp.consumer")
@@ -70,6 +73,8 @@ class QueueConsumer:
         """Set while this consumer must take nothing: the process stops, or an operator has paused the queue."""
         self._idle = asyncio.Event()
         """Set while no message waits to be handled."""
+        self._unstored: Sequence[Delivered] = ()
+        """The batch that waits for the store. It outlasts its channel."""
         self.consuming = asyncio.Event()
         """Set while the broker knows this consumer."""
 
@@ -110,6 +115,8 @@ class QueueConsumer:
                     await asyncio.wait_for(self._stopping.wait(), pause)
                 continue
             try:
+                if not await self._wait_for_store():
+                    continue
                 buffer = DeliveryBuffer(self._settings.held_bytes, self._settings.body_bytes_max)
                 connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
                 with as_broker_away():
@@ -185,7 +192,7 @@ class QueueConsumer:
             batch = [await buffer.get()]
             self._idle.clear()
             _gather(batch, buffer, self._settings)
-            await self._until_stored(batch, raw_channel)
+            await self._until_stored(batch)
             try:
                 await raw_channel.basic_ack(batch[-1].tag, multiple=True)
             except _LOST as error:
@@ -195,20 +202,33 @@ class QueueConsumer:
             with suppress(StoreAway):  # the next batch notices it, too
                 await self._failures.clear(self._part)
 
-    async def _until_stored(self, batch: Sequence[Delivered], raw_channel: AbstractChannel) -> None:
+    async def _until_stored(self, batch: Sequence[Delivered], stop: stop_base = stop_never) -> None:
         """Process the batch. While the store is away, wait and accept no more messages."""
-        pause = 0.2
-        while True:
+
+        async def attempt() -> None:
             try:
                 await self._handle(batch)
             except StoreAway as error:
-                if raw_channel.is_closed:
-                    raise BrokerAway("The channel closed while the store was away.") from error
+                self._unstored = batch
                 log.warning("store_away", queue=self._settings.queue, waiting=len(batch), reason=str(error))
-                await asyncio.sleep(pause)
-                pause = min(pause * 2, 5.0)
-            else:
-                return
+                raise
+            except Exception:
+                self._unstored = ()
+                raise
+            self._unstored = ()
+
+        await retrying(StoreAway, stop=stop)(attempt)
+
+    async def _wait_for_store(self) -> bool:
+        """Store the batch that an outage has left over. Return False if the consumer is halted first.
+
+        RabbitMQ takes messages back after its consumer timeout, and gives them up after ten deliveries. So nothing is consumed
+        until the store works. Only the batch itself proves that: a full or locked database still answers a question.
+        """
+        if self._unstored:
+            with suppress(StoreAway):
+                await self._until_stored(self._unstored, stop_when_event_set(cast("threading.Event", self._halted)))
+        return not self._unstored
 
     async def _watch(self, connection: AbstractConnection) -> None:
         """Notice when the broker delivers nothing, although the connection works.

@@ -14,7 +14,7 @@ import structlog
 
 from handlers.context import Context, Programme
 from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, pages_of, sweeps
-from messages.errors import Misconfigured, Transient
+from messages.errors import Misconfigured, StoreTooSlow, Transient
 from store.contract import Store, Transaction, as_text
 from store.messaging import outbox
 from store.operations import audit, failures
@@ -90,9 +90,9 @@ class Scheduler:
             return None
         try:
             ran = await run()
-        except (Transient, Misconfigured):
-            raise
-        except Exception as error:  # noqa: BLE001 - a bug in one sweep must not end the others
+        except Exception as error:  # a bug in one sweep must not end the others
+            if _stops_all(error):
+                raise
             await self._failures.record(part, error)
             return None
         if ran is not None:
@@ -189,9 +189,9 @@ class Scheduler:
         for chore in sweep.chores:
             try:
                 passed += await self._run_chore(sweep, chore, on, stopping)
-            except (Transient, Misconfigured):
-                raise
-            except Exception as error:  # noqa: BLE001 - raised below, after the other chores
+            except Exception as error:  # raised below, after the other chores
+                if _stops_all(error):
+                    raise
                 failed = failed or error
         if failed is not None:
             raise failed
@@ -247,6 +247,11 @@ class Scheduler:
         """Return the end of a local day, or now if the day has not ended."""
         midnight = datetime.combine(on + timedelta(days=1), time(0), tzinfo=self.programme.policy.zone)
         return min(self.clock(), midnight.astimezone(UTC))
+
+
+def _stops_all(error: Exception) -> bool:
+    """Tell whether the other sweeps would meet this error, too. A slow statement belongs to its own sweep."""
+    return isinstance(error, Transient | Misconfigured) and not isinstance(error, StoreTooSlow)
 
 
 def _part(sweep: AnySweep) -> str:

@@ -32,17 +32,16 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
         return PlainTextResponse("The process answers.\n")
 
     async def ready(_: Request) -> Response:
-        if idle := [queue for queue, is_consuming in consuming().items() if not is_consuming]:
-            return PlainTextResponse(f"RabbitMQ does not deliver from: {', '.join(idle)}.\n", 503)
         if (why := await _why_away(lambda: store.read(overview.is_ready))) is not None:
             return PlainTextResponse(f"{why}\n", 503)
+        if idle := [queue for queue, is_consuming in consuming().items() if not is_consuming]:
+            return PlainTextResponse(f"RabbitMQ does not deliver from: {', '.join(idle)}.\n", 503)
         return PlainTextResponse("Ready.\n")
 
     async def metrics(_: Request) -> Response:
-        if snapshots is not None:
-            NEED.clear()  # without an answer of the store, no value is better than an old one
-            if await _why_away(lambda: _report(snapshots)) is not None:
-                NEED.clear()
+        if snapshots is not None and await _why_away(lambda: _report(snapshots)) is not None:
+            for gauge in (NEED, OPEN, OLDEST):  # without an answer of the store, no value is better than an old one
+                gauge.clear()
         return Response(prometheus_client.generate_latest(), media_type=prometheus_client.CONTENT_TYPE_LATEST)
 
     return Starlette(routes=[Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)])

@@ -20,7 +20,7 @@ from handlers.operations.digest import failing
 from handlers.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import AnySweep, ChoreSweep, sweeps
-from messages.errors import Misconfigured
+from messages.errors import Misconfigured, StoreTooSlow
 from store.operations import failures
 from store.operations.failures import Failure
 from store.sqlite import SqliteStore
@@ -42,6 +42,7 @@ class Site:
     now: datetime = LATE
     broken: set[str] = field(default_factory=set)
     tries: list[str] = field(default_factory=list)
+    error: type[Exception] = KeyError
 
     def clock(self) -> datetime:
         return self.now
@@ -57,7 +58,7 @@ class Site:
         """A sweep begins; a broken one raises what has a person's name in it."""
         self.tries.append(name)
         if name in self.broken:
-            raise KeyError("Zoe Quick")
+            raise self.error("Zoe Quick")
 
     def may_break(self, sweep: AnySweep) -> AnySweep:
         if isinstance(sweep, ChoreSweep):
@@ -116,6 +117,13 @@ async def test_a_sweep_that_raises_holds_up_no_other(site: Site, name: str) -> N
     await scheduler.run_due()
     assert site.tries.count(name) == 5  # its pauses begin anew
     assert [one.failures for one in await site.open_failures()] == [2]
+
+
+@pytest.mark.parametrize("name", ["password_expiry", "ticket_targets", "retention"])
+async def test_a_slow_sweep_holds_up_no_other(site: Site, name: str) -> None:
+    site.broken, site.error = {name}, StoreTooSlow
+    assert set(await Scheduler(site.store, site.programme, site.clock, "one").run_due()) == set(sweeps()) - {name}
+    assert [one.part for one in await site.open_failures()] == [f"sweep {name}"]
 
 
 async def test_a_chore_that_raises_holds_up_no_other_of_its_sweep(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TypeVar
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -15,8 +16,10 @@ from handlers.needs import HELP
 from handlers.policy import Policy
 from messages.errors import StoreAway
 from store.contract import Store, Transaction
+from store.postgres import open_postgres
 from tests.helpers.databases import Fault, FaultyStore, sqlite_store
 from tests.helpers.running import runs_well
+from tests.helpers.tcp_proxy import TcpProxy
 from tests.helpers.web import Browser
 from workers.web.health import health_app
 from workers.web.serve import bound, serve
@@ -53,6 +56,34 @@ async def test_a_database_that_is_away_makes_a_process_not_ready(store: Store) -
     monitor = Browser(health_app(Away(store, list[Fault | None]()), dict, None))
     ready = await monitor.get("/ready")
     assert ((await monitor.get("/live")).status, ready.status, ready.text) == (200, 503, "The disk is gone.\n")
+
+
+async def test_a_frozen_postgres_delays_no_answer(fresh_postgres_url, monkeypatch):
+    """The metrics then have no needs, and none of their old values."""
+    server = urlsplit(fresh_postgres_url)
+    async with TcpProxy(server.hostname, server.port) as line:
+        store = await open_postgres(fresh_postgres_url.replace(f":{server.port}/", f":{line.port}/"))
+        snapshots = Snapshots(store, Policy(), lambda: NOW)
+        monitor = Browser(health_app(store, dict, snapshots))
+        await snapshots.latest()
+        assert "pmp_open{" in (await monitor.get("/metrics")).text
+        snapshots.forget()
+        monkeypatch.setattr("workers.web.health._PATIENCE_SECONDS", 0.1)
+        line.is_silent = True
+        line.deaden_all()
+        asked = [asyncio.create_task(monitor.get(path)) for path in ("/ready", "/metrics")]
+        _, late = await asyncio.wait(asked, timeout=10)
+        line.is_silent = False
+        line.cut_all()
+        ready, metrics = await asyncio.gather(*asked)
+        assert not late
+        assert (ready.status, ready.text) == (503, "The database does not answer in time.\n")
+        assert "pmp_need{" not in metrics.text
+        assert "pmp_open{" not in metrics.text
+        monkeypatch.setattr("workers.web.health._PATIENCE_SECONDS", 10)
+        await monitor.get("/ready")  # it may meet a connection that was cut
+        assert (await monitor.get("/ready")).status == 200
+        await store.close()
 
 
 async def test_the_web_role_reports_every_need(store: Store) -> None:
