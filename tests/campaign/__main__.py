@@ -31,7 +31,7 @@ app = App(name="make faults", help_format="plaintext", version_flags=())
 
 
 @app.default
-def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqlite") -> int:
+def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqlite", only: str = "") -> int:
     """Run one round of messages and faults for each seed. After each one, everything must have happened exactly once.
 
     The exit code is 1 if anything was lost or doubled. Then the logs and the database stay in the named folder.
@@ -39,6 +39,7 @@ def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqli
     Args:
         seeds: a number, or two with a hyphen. The same seed gives the same messages and faults.
         store: the database.
+        only: a regular expression. Only faults with such a name strike.
     """
     logs.configure()  # aiormq reports each lost connection
     first, _, last = seeds.partition("-")
@@ -57,7 +58,7 @@ def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqli
         full = {name: disk for name, disk in disks.items() if disk.is_mount()}
         numbers = range(int(first), int(last or first) + 1)
         with asyncio.Runner(loop_factory=new_loop()) as runner:
-            is_clean = runner.run(_run(site, numbers, broker_node=broker.node, store_node=node, disks=full))
+            is_clean = runner.run(_run(site, numbers, only, broker_node=broker.node, store_node=node, disks=full))
         if not is_clean:
             shutil.copytree(disks["store"], folder / "kept", dirs_exist_ok=True)
     if is_clean:
@@ -67,11 +68,11 @@ def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqli
     return 0 if is_clean else 1
 
 
-async def _run(site: Site, seeds: Iterable[int], **servers: Any) -> bool:
+async def _run(site: Site, seeds: Iterable[int], only: str, **servers: Any) -> bool:
     await site.declared()
     async with running(site, **servers) as whole, campaign(whole, _say) as made:
         for number, seed in enumerate(seeds, 1):
-            await made.run(seed)
+            await made.run(seed, only)
             if number % _ROUNDS_BETWEEN_RECONCILES == 0:
                 await made.reconcile()
         return await made.finish()

@@ -53,9 +53,9 @@ class Campaign:
         if not await self._settled(first):
             raise RuntimeError("The site does not work: see its log.")
 
-    async def run(self, seed: int) -> None:
+    async def run(self, seed: int, only: str = "") -> None:
         """Play the round of this seed, and wait until everything has happened once."""
-        round_ = plan(seed, weights(self.site))
+        round_ = plan(seed, weights(self.site, only))
         await self._play(round_)
         began = time.monotonic()
         is_clean = await self._settled(round_)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 import signal
 import sqlite3
@@ -12,12 +13,15 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 import asyncpg
+from tenacity import stop_after_attempt
 
 from tests.campaign.plan import Fault
 from tests.campaign.site import CampaignSite
 from tests.helpers.mail_sink import Action, HangUp, Say, Stage, Stall
+from tests.helpers.servers import rabbitmqctl
 from tests.helpers.site import is_server
 from workers.local.private import Node
+from workers.runtime.retry import retrying
 
 T = TypeVar("T")
 Strike = Callable[[CampaignSite, Fault], AbstractAsyncContextManager[None]]
@@ -52,9 +56,9 @@ def fault(
     return add
 
 
-def weights(site: CampaignSite) -> dict[str, float]:
-    """Return how often each possible fault is drawn."""
-    return {name: kind.weight for name, kind in FAULTS.items() if kind.is_possible(site)}
+def weights(site: CampaignSite, only: str = "") -> dict[str, float]:
+    """Return how often each possible fault is drawn. ``only`` is a regular expression for their names."""
+    return {name: kind.weight for name, kind in FAULTS.items() if kind.is_possible(site) and re.search(only, name)}
 
 
 async def strike(site: CampaignSite, one: Fault) -> None:
@@ -193,6 +197,17 @@ async def broker_full(site: CampaignSite, _: Fault) -> AsyncIterator[None]:
     filler.unlink()
 
 
+@fault(
+    "memory alarm of the broker", 0.5, lambda site: bool(site.broker_node and site.broker_node.pid), is_of_server=True
+)
+async def memory_alarm(site: CampaignSite, _: Fault) -> AsyncIterator[None]:
+    """RabbitMQ blocks all publishers while it uses more than its share of the memory."""
+    assert site.broker_node is not None
+    await rabbitmqctl(site.broker_node, "set_vm_memory_high_watermark", "0")
+    yield
+    await rabbitmqctl(site.broker_node, "set_vm_memory_high_watermark", "0.4")
+
+
 @fault("disk of the store full", 1, lambda site: "store" in site.disks, is_of_server=True)
 async def store_full(site: CampaignSite, _: Fault) -> AsyncIterator[None]:
     """Start PostgreSQL again if it has ended, as it does when it cannot write its log."""
@@ -221,6 +236,45 @@ async def locked(site: CampaignSite, _: Fault) -> AsyncIterator[None]:
             await asyncio.sleep(0.02)
         yield
         file.execute("ROLLBACK")
+
+
+_SLOW_ON_POSTGRES = """
+    CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        PERFORM pg_sleep(0.2), pg_cancel_backend(pg_backend_pid()), pg_sleep(60);
+        RETURN new;
+    END $$;
+    CREATE TRIGGER slow BEFORE INSERT ON {table} FOR EACH ROW WHEN ({when}) EXECUTE FUNCTION slow()
+"""
+_SLOW_ON_SQLITE = """
+    CREATE TRIGGER slow BEFORE INSERT ON {table} WHEN {when} BEGIN
+        SELECT count(*) FROM (WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500000) SELECT i FROM n);
+    END
+"""
+
+
+@fault("slow statements", 2, is_of_server=True)
+async def slow_statements(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
+    """Slow down some tickets, or all messages. PostgreSQL ends these statements as its time limit does. SQLite has no limit."""
+    table, when = _one_of([("tickets", "substr(new.ticket_id, length(new.ticket_id)) < '5'"), ("inbox", "true")], fault)
+    on_server = _on_server(site)
+    await _change_store(site, (_SLOW_ON_POSTGRES if on_server else _SLOW_ON_SQLITE).format(table=table, when=when))
+    yield
+    await _change_store(site, "DROP FUNCTION slow CASCADE" if on_server else "DROP TRIGGER slow")
+
+
+async def _change_store(site: CampaignSite, script: str) -> None:
+    def in_file() -> None:
+        with closing(sqlite3.connect(site.base.store, timeout=120)) as file:
+            file.executescript(script)
+
+    if not _on_server(site):
+        await asyncio.to_thread(in_file)
+        return
+    connection = await asyncpg.connect(site.base.store)
+    try:
+        await retrying(asyncpg.DeadlockDetectedError, stop=stop_after_attempt(10))(connection.execute, script)
+    finally:
+        await connection.close()
 
 
 @fault("all sessions of the store ended", 1.5, _on_server, is_of_server=True)
@@ -255,3 +309,12 @@ async def bad_mail_server(site: CampaignSite, fault: Fault) -> AsyncIterator[Non
     yield
     site.sink.repair()
     site.sink.hang_up_all()
+
+
+@fault("mail server throttles", 3)
+async def throttled(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
+    """Limit the connections as Microsoft 365 does (432), or the rate as Amazon SES does (454)."""
+    sink = site.sink
+    sink.at_once, sink.seconds_each, sink.rate = _one_of([(1, 0.2, None), (None, 0.0, (2, 1.0))], fault)
+    yield
+    sink.at_once, sink.seconds_each, sink.rate = None, 0.0, None

@@ -14,11 +14,13 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
+from subprocess import PIPE, STDOUT
 from typing import Any, TypeVar
 from urllib.parse import urlsplit, urlunsplit
 
 from messages.errors import Misconfigured
 from tests.helpers.postgres import Database, own_database
+from workers.local.private import Node
 from workers.local.rabbitmq import Broker
 
 Server = TypeVar("Server", Broker, Database)
@@ -65,6 +67,16 @@ def fresh_vhost(broker: Broker) -> Iterator[str]:
         yield urlunsplit(parts._replace(path=f"/{name}"))
     finally:
         ask_management(broker, "DELETE", f"/api/vhosts/{name}")
+
+
+async def rabbitmqctl(node: Node, *argv: str) -> None:
+    """Run a command on a broker that this process has started. The broker's own variables name its node and its programs."""
+    pairs = Path(f"/proc/{node.pid}/environ").read_text().split("\0")
+    variables = dict(pair.split("=", 1) for pair in pairs if "=" in pair)
+    program = Path(variables["ERL_LIBS"].split(":")[0]).parent / "sbin" / "rabbitmqctl"
+    process = await asyncio.create_subprocess_exec(program, *argv, env=variables, stdout=PIPE, stderr=STDOUT)
+    said, _ = await process.communicate()
+    assert process.returncode == 0, said.decode()
 
 
 def ask_management(broker: Broker, method: str, path: str, body: bytes | None = None) -> bytes:
