@@ -21,6 +21,7 @@ from messages.message import kinds
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.operations import overview, paused
+from store.operations.intake import check_of
 from store.operations.overview import COUNTED_MAX, Cause, Status
 from store.operations.paused import Pause
 
@@ -101,6 +102,18 @@ def _nobody_consumes(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
         yield Need("nobody_consumes", "now", text, steps, "pmp doctor")
 
 
+def _intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+    """Yield what live processes found twice in a row. If several found the same, the first one counts."""
+    recent = [one for one in status.troubles if one.failures > 1 and status.seen_at - one.last_at <= SILENT]
+    for check, one in {check_of(one.part): one for one in reversed(recent)}.items():
+        since = f"This began {age(one.since_at, status.seen_at)} ago."
+        if check == "unchecked":
+            detail = f"{since} Only RabbitMQ's management API can tell, and it is not set or does not say."
+            yield Need("queues_unchecked", "today", one.error, detail, "pmp doctor")
+        elif check is not None:
+            yield Need("intake_blocked", "now", one.error, f"{since} Senders may be turned away.", "pmp doctor")
+
+
 def _not_sent(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
     are_paused = {one.part for one in pauses}
     for one in status.outbox:
@@ -168,6 +181,8 @@ def _sweep_missed(status: Status, pauses: Sequence[Pause], policy: Policy) -> It
 
 def _part_fails(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
     for one in status.troubles:
+        if check_of(one.part) is not None:
+            continue
         if one.last_at - one.since_at >= _RETRY_LATE or status.seen_at - one.since_at >= _RETRY_LATE:
             often = f"{counted(one.failures, 'time')} in {age(one.since_at, status.seen_at)}"
             detail = f"{one.error}, {often}. It is tried again. The log has more."
@@ -254,7 +269,7 @@ def _drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: 
 
 
 CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[Need]], ...] = (
-    _nobody_consumes, _failures, _not_sent, _retries_overdue, _sweep_missed, _part_fails, _proof_failed,
+    _intake, _nobody_consumes, _failures, _not_sent, _retries_overdue, _sweep_missed, _part_fails, _proof_failed,
     _mail_held, _paused,
 )  # fmt: skip
 

@@ -45,6 +45,15 @@ class Failures:
             await self.store.write(lambda tx: failure_table.record(tx, part, text, now))
         return pause_seconds
 
+    async def report(self, part: str, fault: str | None) -> None:
+        """Store the result of a regular check: a sentence without values, or None if all is well."""
+        if fault is None:
+            await self.clear(part)
+            return
+        self._counts[part] = self._counts.get(part, 0) + 1
+        log.error("check_failed", role=part, reason=fault)
+        await self.store.write(lambda tx: failure_table.record(tx, part, fault, self.clock()))
+
     async def clear(self, part: str) -> None:
         """End the failure of a part that works again."""
         count = self._counts.get(part)

@@ -13,9 +13,11 @@ from urllib.parse import urlsplit
 from messages.errors import Misconfigured
 from store.contract import Store
 from store.operations import sign_ins
+from workers.broker.intake import CHECK_SECONDS
 from workers.consuming.processor import Processor
 from workers.consuming.rehearsal import Rehearsal, rehearse
 from workers.factory import now, open_store
+from workers.runtime.service_loop import Failures, run_until_stopped
 from workers.settings import Settings
 from workers.settings.verified_tls import refuse_unverified_address
 from workers.settings.web import Right
@@ -26,6 +28,7 @@ from workers.web.console.visit import Site
 from workers.web.entrance import Entrance
 from workers.web.fhir.front import fhir
 from workers.web.health import health_app
+from workers.web.refusals import Refusals
 from workers.web.serve import bound, serve
 from workers.web.snapshot import Snapshots
 
@@ -65,9 +68,15 @@ async def web_services(
             if (listening := bound(settings.entrance_listen, "entrance")) is not None:
                 entrance = Entrance(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
                 certificate = settings.entrance_certificate
-                services.append(
-                    serve(entrance.app(fhir(entrance, store)), listening, stopping, certificate=certificate)
-                )
+                front, failures = entrance.app(fhir(entrance, store)), Failures(store, now, settings.machine)
+                refusals = Refusals(failures)
+                front.add_middleware(refusals.watching)
+                services += [
+                    serve(front, listening, stopping, certificate=certificate),
+                    run_until_stopped(
+                        "refusals", refusals.run_once, stopping=stopping, failures=failures, poll_seconds=CHECK_SECONDS
+                    ),
+                ]
                 stack.push_async_callback(entrance.close)
         yield services
 

@@ -1,0 +1,111 @@
+"""What stops messages before they reach the store needs a person, until it is over."""
+
+import json
+from dataclasses import dataclass
+from datetime import timedelta
+
+import aio_pika
+import pytest
+from starlette.applications import Starlette
+from starlette.responses import Response
+from starlette.routing import Route
+
+from handlers import needs
+from handlers.policy import Policy
+from tests.fault.wire import proxy_to, through
+from tests.helpers.databases import sqlite_store
+from tests.helpers.running import runs_well
+from tests.helpers.web import Browser
+from tests.unit.workers.processing import Clock
+from workers.broker.intake import IntakeCheck
+from workers.broker.topology import plan
+from workers.runtime.service_loop import Failures
+from workers.web.refusals import Refusals
+
+
+@pytest.fixture
+async def failures(tmp_path):
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        clock = Clock()
+        await store.write(lambda tx: runs_well(tx, clock()))
+        yield Failures(store, clock, "one")
+
+
+@pytest.fixture
+async def channel(amqp_url):
+    async with await aio_pika.connect(amqp_url) as connection:
+        channel = await connection.channel()
+        for queue in plan().queues:
+            await channel.declare_queue(queue.name, durable=True)
+        yield channel
+
+
+async def needs_after(failures, *checks):
+    for check in checks:
+        await check.run_once()
+    seen = await failures.store.read(lambda tx: needs.look(tx, Policy(), failures.clock()))
+    return {need.name: need.text for need in seen.needs}
+
+
+async def test_a_broker_that_confirms_nothing_needs_a_person(amqp_url, channel, failures, monkeypatch):
+    """In an alarm RabbitMQ stops reading from a connection that publishes. A real alarm would block the other tests."""
+    async with proxy_to(amqp_url) as line:
+        check = IntakeCheck(through(line, amqp_url), None, failures)
+        assert await needs_after(failures, check, check) == {}
+        with monkeypatch.context() as patch:
+            patch.setattr("workers.broker.intake._ANSWER_SECONDS", 0.05)
+            line.deaden_all()
+            assert await needs_after(failures, check) == {}
+            assert "disk or memory alarm" in (await needs_after(failures, check))["intake_blocked"]
+        line.cut_all()
+        assert await needs_after(failures, check, check) == {}
+        await channel.queue_delete("pmp.ticket")
+        assert await needs_after(failures, check, check) == {"intake_blocked": "The queue pmp.ticket is missing"}
+        await check.close()
+    failures.clock.later(minutes=6)  # the process is gone, and so is what it found
+    assert not {"intake_blocked", "part_fails"} & set(await needs_after(failures))
+
+
+@dataclass
+class Api:
+    queue: dict
+    vhost: str = "/"
+
+    async def ask(self, *_):
+        return json.dumps([{"name": "pmp.ticket"} | self.queue]).encode()
+
+
+@pytest.mark.parametrize(
+    ("api", "need"),
+    [
+        (Api({"message_bytes_ready": 799, "effective_policy_definition": {"max-length-bytes": 1000}}), None),
+        (Api({"message_bytes_ready": 800, "effective_policy_definition": {"max-length-bytes": 1000}}), "intake_blocked"),
+        (Api({"message_bytes_ready": 6, "arguments": {"x-max-length": 3}}), "intake_blocked"),
+        (Api({}), "queues_unchecked"),
+        (None, "queues_unchecked"),
+    ],
+)  # fmt: skip
+async def test_a_queue_that_is_or_may_be_full_needs_a_person(amqp_url, channel, failures, monkeypatch, api, need):
+    monkeypatch.setattr("workers.broker.intake._MAY_BE_FULL", 3)
+    for _ in range(3):
+        await channel.default_exchange.publish(aio_pika.Message(b"{}"), "pmp.ticket")
+    check = IntakeCheck(amqp_url, api, failures)
+    found = await needs_after(failures, check, check)
+    assert list(found) == ([need] if need else [])
+    assert all(text.endswith("full: pmp.ticket") for text in found.values())
+    await (await channel.get_queue("pmp.ticket")).purge()
+    assert await needs_after(failures, check) == {}
+    await check.close()
+
+
+async def test_many_answers_503_need_a_person(failures):
+    app = Starlette(routes=[Route("/{status:int}", lambda request: Response(None, request.path_params["status"]))])
+    refusals = Refusals(failures)
+    app.add_middleware(refusals.watching)
+    for status in (200, 422, 503, 503, 503, 503):
+        await Browser(app).get(f"/{status}")
+    assert await needs_after(failures, refusals, refusals) == {}
+    await Browser(app).get("/503")
+    assert "503" in (await needs_after(failures, refusals, refusals))["intake_blocked"]
+    failures.clock.now += timedelta(seconds=121)
+    assert "intake_blocked" not in await needs_after(failures, refusals)
