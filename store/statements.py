@@ -22,7 +22,10 @@ Engine = Literal["sqlite", "postgres"]
 _HEAD = re.compile(r"^-- name: (\w+)(?: (sqlite|postgres))?$", re.MULTILINE)
 _PARAMETER = re.compile(r"(?<![:\w]):([a-z_]\w*)")
 INSERT = re.compile(r"INSERT INTO (\w+)\s*\(([^)]*)\)\s*VALUES\s*\(([^)]*)\)", re.IGNORECASE)
-_TABLE = re.compile(r"^CREATE TABLE (\w+) \(\s*(.*)$", re.MULTILINE)
+_TABLE = re.compile(r"CREATE TABLE (\w+) \((.*)", re.DOTALL)
+_PARENTHESES = re.compile(r"\([^()]*\)|--.*")  # and comments: a comma in them begins no column
+_COLUMN = re.compile(r"(?:^|,)\s*([a-z_]\w*) ")
+_ALTERED = re.compile(r"ALTER TABLE (\w+)")
 _DROPPED = re.compile(r"^DROP TABLE (\w+)", re.MULTILINE)
 
 
@@ -99,15 +102,25 @@ def _whole_tables(engine: Engine) -> dict[str, Statement]:
     If the table has a number as its key, ``every.<table>`` reads page by page.
     """
     found: dict[str, Statement] = {}
-    for _, script in migrations(engine):
-        for dropped in _DROPPED.findall(script):
-            for name in (f"count.{dropped}", f"every.{dropped}"):
-                found.pop(name, None)
-        for table, columns in _TABLE.findall(script):
-            pages = " WHERE no > :after ORDER BY no LIMIT :most" if columns.startswith("no ") else ""
-            found[f"count.{table}"] = _statement(f"count.{table}", f"SELECT count(*) AS number FROM {table}", engine)  # noqa: S608 - names of our own SQL files
-            found[f"every.{table}"] = _statement(f"every.{table}", f"SELECT * FROM {table}{pages}", engine)  # noqa: S608 - names of our own SQL files
+    for table, columns in _columns_of_tables(engine).items():
+        pages = " WHERE no > :after ORDER BY no LIMIT :most" if columns[0] == "no" else ""
+        for verb, selected, end in (("count", "count(*) AS number", ""), ("every", ", ".join(columns), pages)):
+            found[f"{verb}.{table}"] = _statement(f"{verb}.{table}", f"SELECT {selected} FROM {table}{end}", engine)  # noqa: S608 - names of our own SQL files
     return found
+
+
+def _columns_of_tables(engine: Engine) -> dict[str, list[str]]:
+    """Return the columns that this release knows. ``SELECT *`` would fail in a running process when a newer one adds a column."""
+    tables: dict[str, list[str]] = {}
+    for part in (part for _, script in migrations(engine) for part in script_parts(script)):
+        if created := _TABLE.match(part):
+            tables[created[1]] = _COLUMN.findall(_PARENTHESES.sub("", created[2]))
+        elif dropped := _DROPPED.match(part):
+            tables.pop(dropped[1], None)
+        elif (altered := _ALTERED.match(part)) and altered[1] in tables:
+            columns = tables[altered[1]] + re.findall(r"ADD COLUMN (\w+)", part)
+            tables[altered[1]] = [one for one in columns if one not in re.findall(r"DROP COLUMN (\w+)", part)]
+    return tables
 
 
 def migrations(engine: Engine) -> tuple[tuple[str, str], ...]:

@@ -8,10 +8,14 @@ ON CONFLICT DO NOTHING
 
 -- name: one sqlite
 -- Rule 97: Two messages about one request take effect one after the other. SQLite has one writer, so it needs no lock.
-SELECT * FROM history_requests WHERE request_id = :request_id
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+FROM history_requests WHERE request_id = :request_id
 
 -- name: one postgres
-SELECT * FROM history_requests WHERE request_id = :request_id FOR UPDATE
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+FROM history_requests WHERE request_id = :request_id FOR UPDATE
 
 -- name: settle
 -- The request has an outcome, or another one.
@@ -44,16 +48,22 @@ UPDATE history_requests SET state = 'expired' WHERE state = 'approved' AND colle
 
 -- name: waiting
 -- The requests that wait for an administrator.
-SELECT * FROM history_requests WHERE state = 'received' AND no > :after ORDER BY no LIMIT :most
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+FROM history_requests WHERE state = 'received' AND no > :after ORDER BY no LIMIT :most
 
 -- name: of_user
 -- Rule 114: A user's own requests and those of delegates for this user, newest first. An empty user selects all.
-SELECT * FROM history_requests
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+FROM history_requests
 WHERE no < :before AND (requester_id = :account_id OR on_behalf_of = :account_id OR CAST(:account_id AS TEXT) = '')
 ORDER BY no DESC LIMIT :most
 
 -- name: between
-SELECT * FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at ORDER BY no
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at ORDER BY no
 
 -- name: first_since
 -- The number of the first request since a moment.

@@ -34,7 +34,8 @@ WHERE no = :no AND state = 'open'
 
 -- name: of_key
 -- All proposals that name a patient id.
-SELECT * FROM patient_proposals WHERE patient_id = :patient_key OR (other_id = :patient_key AND other_id <> '') ORDER BY no
+SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
+FROM patient_proposals WHERE patient_id = :patient_key OR (other_id = :patient_key AND other_id <> '') ORDER BY no
 
 -- name: open_with sqlite
 -- The open proposals to merge that name one of these patients, or an id that was merged into one.
@@ -52,10 +53,12 @@ CROSS JOIN LATERAL (SELECT * FROM patient_proposals WHERE patient_id = one.id OR
 WHERE p.state = 'open' AND p.other_id <> ''
 
 -- name: one
-SELECT * FROM patient_proposals WHERE no = :no
+SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
+FROM patient_proposals WHERE no = :no
 
 -- name: listed
-SELECT * FROM patient_proposals WHERE state = :state AND no < :before ORDER BY no DESC LIMIT :most
+SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
+FROM patient_proposals WHERE state = :state AND no < :before ORDER BY no DESC LIMIT :most
 
 -- name: counts
 -- How many proposals to merge wait, and how many of them are new.
@@ -64,7 +67,8 @@ FROM patient_proposals WHERE state = 'open' AND other_id <> '' AND found_at < :t
 
 -- name: mixes
 -- Reports that may show two persons, and that wait for an administrator.
-SELECT * FROM patient_proposals WHERE state = 'open' AND other_id = '' AND no > :after ORDER BY no LIMIT :most
+SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
+FROM patient_proposals WHERE state = 'open' AND other_id = '' AND no > :after ORDER BY no LIMIT :most
 
 -- name: passed
 SELECT passed_seq FROM projections WHERE name = 'proposals'

@@ -46,6 +46,29 @@ async def test_postgresql_runs_every_statement(fresh_postgres_url: str) -> None:
         await connection.close()
 
 
+async def test_no_result_changes_when_a_newer_release_adds_columns(fresh_postgres_url: str) -> None:
+    """PostgreSQL would refuse the prepared statement of a running process. So no statement may return ``*`` of a table."""
+    connection = await asyncpg.connect(fresh_postgres_url)
+
+    async def results() -> dict[str, list[str]]:
+        return {
+            name: [column.name for column in (await connection.prepare(statement.sql)).get_attributes()]
+            for name, statement in statements("postgres").items()
+            if "*" in statement.sql.replace("count(*)", "") or name.startswith("every.")
+        }
+
+    try:
+        before = await results()
+        for (table,) in await connection.fetch("SELECT tablename FROM pg_tables WHERE schemaname = 'public'"):
+            if f"every.{table}" in before:
+                whole = await connection.prepare(f"SELECT * FROM {table}")
+                assert before[f"every.{table}"] == [column.name for column in whole.get_attributes()]
+            await connection.execute(f"ALTER TABLE {table} ADD COLUMN of_a_newer_release TEXT")
+        assert await results() == before
+    finally:
+        await connection.close()
+
+
 async def _runs(connection: asyncpg.Connection, statement: Statement) -> None:
     transaction = connection.transaction()
     await transaction.start()
