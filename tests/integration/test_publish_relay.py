@@ -111,3 +111,35 @@ async def test_a_full_queue_delays_nobody_else(rabbitmq: Broker, amqp_url: str, 
             await relay.close()
     assert number("due") == {}
     assert number("sent") == {"slow.answers": 12, "quick.answers": 12, "a.b": 24}
+
+
+async def test_a_full_subscriber_costs_the_others_two_copies_and_no_delay(
+    rabbitmq: Broker, amqp_url: str, tmp_path: Path
+) -> None:
+    """The event that it missed waits for an operator."""
+    await site_on(rabbitmq, amqp_url, tmp_path).declared()
+    now, event = [NOW], OutgoingMessage("event", "ticket.opened", "ticket.opened", {})
+    async with (
+        sqlite_store(tmp_path / "pmp.db") as store,
+        await aio_pika.connect(amqp_url) as connection,
+        connection.channel() as channel,
+    ):
+        full = await channel.declare_queue(
+            exclusive=True, arguments={"x-max-length": 0, "x-overflow": "reject-publish"}
+        )
+        other = await channel.declare_queue("other.events", exclusive=True)
+        for queue in (full, other):
+            await queue.bind("pmp.events", "#")
+        relay = OutboxPublisher(store, amqp_url, lambda: now[0], leased_by="one", lease_seconds=60)
+        try:
+            for _ in range(2):
+                await store.write(lambda tx: outbox.stage_all(tx, [event], NOW))
+                assert await relay.run_once() == 1
+            for _ in range(30):
+                now[0] += timedelta(minutes=1)
+                await relay.run_once()
+        finally:
+            await relay.close()
+        assert (await other.declare()).message_count == 2 * 3
+    ended = Counted(tmp_path / "pmp.db").rows("SELECT state, reply FROM outbox")
+    assert ended == [("refused", "the queue of a subscriber is full; the other subscribers have the event")] * 2

@@ -38,6 +38,9 @@ _OURS = "pmp."  # the queues of the workers begin with it
 _CLOSED = "RabbitMQ closed the channel because of one message"
 _FULL = "a queue is full"
 _PAUSE_SECONDS_FIRST, _PAUSE_SECONDS_MAX = 1.0, 60.0  # when a queue has room again, its answers come within a minute
+_SUBSCRIBER_FULL = "the queue of a subscriber is full; the other subscribers have the event"
+_EVENT_REPEATS = (timedelta(seconds=10), timedelta(minutes=10))
+"""The waits before an event is published again. They are few, because each time all other subscribers get a copy."""
 _SHORT_BYTES_MAX = 255  # the limit of AMQP for a routing key and a correlation_id
 
 
@@ -74,7 +77,7 @@ class OutboxPublisher:
         self._single_sends_left = 0
         """So many messages are published one by one. RabbitMQ closed the channel because of one of them, and this shows which."""
         self._pauses: dict[tuple[Channel, str], _Pause] = {}
-        """Pauses of destinations whose queue is full."""
+        """Pauses of reply queues that are full."""
 
     async def run_once(self) -> int:
         """Publish what is due. Return how many messages were leased.
@@ -112,7 +115,7 @@ class OutboxPublisher:
         count_left(channel, (one.state for one in settled))
         self._pause_full_queues(leased, settled)
         is_closed = any(one.reply == _CLOSED for one in settled)
-        is_away = [one for one in settled if one.state == "due" and one.reply != _FULL]
+        is_away = [one for one in settled if one.state == "due" and one.reply not in {_FULL, _SUBSCRIBER_FULL}]
         self._single_sends_left = len(is_away) if is_closed else max(self._single_sends_left - 1, 0)
         if is_away:
             await self.close()
@@ -157,11 +160,20 @@ class OutboxPublisher:
             )
         except (DeliveryError, AMQPError, BrokerAway, OSError, TimeoutError, RuntimeError) as error:
             # RabbitMQ refuses a message when a queue with x-overflow=reject-publish is full.
-            return self._due(leased, _FULL if isinstance(error, DeliveryError) else type(error).__name__)
+            return self._full(leased) if isinstance(error, DeliveryError) else self._due(leased, type(error).__name__)
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
             log.error("publishing_failed", outbox=leased.no, error=type(error).__name__, where=places(error))
             return self._refused(leased, f"it cannot be published: {type(error).__name__}")
         return SendingOutcome(leased.no, "sent", leased.attempts + 1, self._clock(), "confirmed")
+
+    def _full(self, leased: LeasedMessage) -> SendingOutcome:
+        """Let an answer wait for room. Repeat an event twice, then leave it to an operator. Later events do not wait for it."""
+        if leased.channel == "answer":
+            return self._due(leased, _FULL)
+        if leased.attempts >= len(_EVENT_REPEATS):
+            return self._refused(leased, _SUBSCRIBER_FULL)
+        due_at = self._clock() + _EVENT_REPEATS[leased.attempts]
+        return SendingOutcome(leased.no, "due", leased.attempts + 1, due_at, _SUBSCRIBER_FULL)
 
     def _is_legacy(self, leased: LeasedMessage) -> bool:
         is_from_before_upgrade = leased.seq is not None and leased.seq <= (self._last_before_upgrade or 0)
