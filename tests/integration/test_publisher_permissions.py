@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 from collections.abc import AsyncIterator
 from pathlib import Path
 from urllib.parse import urlsplit, urlunsplit
 
+import aio_pika
 import pytest
+from aio_pika.exceptions import ChannelClosed
 
 from handlers.publishers import Publishers
 from messages.envelope import JSON
@@ -83,3 +86,27 @@ async def test_the_least_rights_of_a_worker_are_enough(site: Site, management: M
     await site.start("worker", "relay", amqp_url=_as_user(site.amqp_url))
     async with Publisher(site.amqp_url, app_id="portal") as portal:
         assert (await portal.ask(example_ticket("t1"), timeout_seconds=20)).status == "accepted"
+
+
+async def test_a_portal_has_queues_of_its_own_and_reads_no_other(site: Site, management: Management) -> None:
+    await management.ask("POST", "definitions", body=permissions_of({USER: ["ticket.opened"]}, vhost=management.vhost))
+    async with (
+        await aio_pika.connect(site.amqp_url) as workers,
+        await aio_pika.connect(_as_user(site.amqp_url)) as portal,
+    ):
+        ours, theirs = await workers.channel(), await portal.channel()
+        for name in ("gateway.answers", f"{USER}2.answers", "pmp.journal"):
+            await ours.declare_queue(name, durable=True)
+        queue = await theirs.declare_queue(f"{USER}.answers", durable=True)
+        await queue.bind("pmp.events", "account.#")
+        await ours.default_exchange.publish(aio_pika.Message(b"answer"), queue.name)
+        await (await ours.get_exchange("pmp.events")).publish(aio_pika.Message(b"event"), "account.approved")
+        async with asyncio.timeout(20), queue.iterator(no_ack=True) as messages:
+            assert [(await anext(messages)).body for _ in range(2)] == [b"answer", b"event"]
+
+        for name in ("gateway.answers", f"{USER}2.answers", "pmp.journal", "pmp.ticket", "pmp.dead"):
+            with pytest.raises(ChannelClosed, match="ACCESS_REFUSED"):
+                await (await (await portal.channel()).get_queue(name, ensure=False)).get()
+        for exchange in ("pmp.inbound", "pmp.dead", "pmp.unrouted"):
+            with pytest.raises(ChannelClosed, match="ACCESS_REFUSED"):
+                await (await (await portal.channel()).get_queue(queue.name)).bind(exchange, "#")

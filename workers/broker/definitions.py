@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from workers.broker.topology import INBOUND, OLDEST, Binding, Plan, Policy, Version, plan
+from workers.broker.topology import EVENTS, INBOUND, OLDEST, Binding, Plan, Policy, Version, plan
 
 CANARY_PREFIX = "pmp.doctor."
 """Queues for test messages of the doctor. The workers' user may declare only these."""
@@ -81,19 +81,40 @@ def _policy(policy: Policy, version: Version) -> Json:
 
 
 def permissions_of(publishers: Mapping[str, Iterable[str]], *, vhost: str) -> dict[str, Json]:
-    """Return the permissions of broker users that may publish exactly these kinds, and read nothing (rule 61)."""
-    inbound = f"^{re.escape(INBOUND)}$"
-    patterns = {user: "|".join(map(re.escape, sorted(kinds))) for user, kinds in publishers.items()}
+    """Return the permissions of broker users that may publish exactly these kinds (rule 61).
+
+    Each may also have queues of its own, for answers and events. To bind one, it must write to the queue and read the exchange.
+    A user that only reports for pharmacies reads no events, because they tell of other people's accounts.
+    """
+    kinds_of = {user: sorted(kinds) for user, kinds in publishers.items()}
+    subscribers = {
+        user for user, kinds in kinds_of.items() if not all(one.startswith("dispensation.") for one in kinds)
+    }
+    own = {user: _own_names(user, publishers) for user in publishers}
+    patterns = {user: "|".join(map(re.escape, kinds)) for user, kinds in kinds_of.items()}
     return {
         "permissions": [
-            {"user": user, "vhost": vhost, "configure": NOTHING, "write": inbound, "read": NOTHING}
-            for user in publishers
+            {
+                "user": user,
+                "vhost": vhost,
+                "configure": names,
+                "write": f"^{re.escape(INBOUND)}$|{names}",
+                "read": f"^{re.escape(EVENTS)}$|{names}" if user in subscribers else names,
+            }
+            for user, names in own.items()
         ],
         "topic_permissions": [
             {"user": user, "vhost": vhost, "exchange": INBOUND, "write": f"^({pattern})$", "read": NOTHING}
             for user, pattern in patterns.items()
         ],
     }
+
+
+def _own_names(user: str, users: Iterable[str]) -> str:
+    """Return the pattern for ``portal`` and ``portal.…``, without the names of a user ``portal.east``, of us and of RabbitMQ."""
+    longer = [rf"{re.escape(other)}(\.|$)" for other in sorted(users) if other.startswith(f"{user}.")]
+    taken = "|".join([r"pmp\.", r"amq\.", *longer])
+    return rf"^(?!{taken}){re.escape(user)}(\.|$)"
 
 
 def main(folder: str) -> None:

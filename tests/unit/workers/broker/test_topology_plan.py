@@ -150,6 +150,29 @@ def test_a_publisher_may_say_its_kinds_and_nothing_else() -> None:
     assert not any(re.search(user["read"], queue.name) for queue in plan().queues)
 
 
+def test_a_publisher_reads_only_what_is_its_own() -> None:
+    publishers = {"portal": ["ticket.opened"], "portal.east": ["ticket.opened"], "pmp": ["ticket.opened"]}
+    written = permissions_of(publishers | {"gateway": ["dispensation.file_submitted"]}, vhost="pmp")
+    names = [
+        "portal.a",
+        "portal.east",
+        "portal.east.a",
+        "portal.eastern",
+        "portals",
+        "gateway.a",
+        "pmp.events",
+        JOURNAL,
+    ]
+    assert {
+        one["user"]: [name for name in names if re.search(one["read"], name)] for one in written["permissions"]
+    } == {
+        "portal": ["portal.a", "portal.eastern", "pmp.events"],
+        "portal.east": ["portal.east", "portal.east.a", "pmp.events"],
+        "pmp": ["pmp.events"],
+        "gateway": ["gateway.a"],
+    }
+
+
 async def test_without_a_management_url_declaring_says_what_to_do() -> None:
     """Policies cannot be declared by AMQP: nothing is done by halves, the way out is named."""
     with pytest.raises(Misconfigured, match="PMP_MANAGEMENT_URL"):
