@@ -35,10 +35,16 @@ def compare(plan: Plan, broker: BrokerState, handler_seconds: float) -> Iterator
     for queue in plan.queues:
         if state := broker.queues.get(queue.name):
             yield from _compare_queue(queue, state)
-            yield from _compare_limits(queue, state, plan, broker.version, handler_seconds)
+            if state.is_policy_known:
+                yield from _compare_dead_letters(queue, state)
+                yield from _compare_limits(queue, state, plan, broker.version, handler_seconds)
+            else:
+                yield finding("queue.policy_unseen", queue.name)
         else:
             yield finding("queue.missing", queue.name)
-    if broker.policies is None:
+    if not broker.has_statistics and not all(one.is_counted for one in broker.queues.values()):
+        yield finding("queue.counts_unseen", "broker")
+    if broker.policies is None or (broker.operator_policies is None and not broker.has_statistics):
         yield finding("policy.unseen", "policies")
     for policy in plan.policies:
         yield from _compare_policy(policy, broker)
@@ -108,14 +114,19 @@ def _compare_alternate(broker: BrokerState) -> Iterator[Finding]:
 
 
 def _compare_queue(queue: Queue, state: QueueState) -> Iterator[Finding]:
-    """Yield wrong types, arguments and dead-lettering. Strategy, overflow and exchange must all be right to lose nothing."""
-    name, target, argument = queue.name, state.applied("dead-letter-exchange"), "x-dead-letter-exchange"
+    """Yield a wrong type, wrong arguments, and dead letters that are stuck."""
+    name, argument = queue.name, "x-dead-letter-exchange"
     if state.type != "quorum":
         yield finding("queue.type", name, type=state.type)
     if extra := sorted(set(state.arguments) - set(queue.arguments) - {argument}):
         yield finding("queue.argument", name, keys=", ".join(extra))
     if state.hidden:
         yield finding("queue.hidden", name, count=state.hidden)
+
+
+def _compare_dead_letters(queue: Queue, state: QueueState) -> Iterator[Finding]:
+    """Yield wrong dead-lettering. Strategy, overflow and exchange must all be right to lose nothing."""
+    name, target, argument = queue.name, state.applied("dead-letter-exchange"), "x-dead-letter-exchange"
     if state.applied("overflow") != "reject-publish":
         yield finding("dead_letter.overflow", name)
     if queue.terminal:
@@ -162,7 +173,7 @@ def _compare_policy(policy: Policy, broker: BrokerState) -> Iterator[Finding]:
     """Yield what keeps a planned policy from working. RabbitMQ applies one policy to a queue: the one of highest priority."""
     name, is_queue = policy.name, policy.applies_to == "queues"
     state = (broker.queues if is_queue else broker.exchanges).get(name)
-    if state is None:
+    if state is None or (isinstance(state, QueueState) and not state.is_policy_known):
         return
     policies = {one.name: one for one in broker.policies or ()}
     if not state.policy:

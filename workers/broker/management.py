@@ -29,6 +29,7 @@ from workers.broker.snapshot import (
     PolicyState,
     QueueState,
     State,
+    with_computed_policies,
 )
 from workers.broker.topology import Policy, Version
 from workers.runtime.retry import retrying
@@ -52,6 +53,12 @@ class _ServerError(BrokerAway):
 
 class _Overview(State):
     rabbitmq_version: str
+    disable_stats: bool = False
+
+    @property
+    def version(self) -> Version:
+        major, minor, *_ = self.rabbitmq_version.split(".")
+        return int(major), int(minor)
 
 
 class _Alarms(State):
@@ -88,8 +95,9 @@ class Management:
             Misconfigured: the password, the virtual host or the URL is wrong.
         """
         vhost = quote(self.vhost, safe="")
-        return BrokerState(
-            version=await self.version(),
+        overview = await self._overview()
+        listed = BrokerState(
+            version=overview.version,
             queues={queue.name: queue for queue in await self.queues()},
             exchanges={exchange.name: exchange for exchange in await self._all(ExchangeState, f"exchanges/{vhost}")},
             bindings=await self._all(BindingState, f"bindings/{vhost}"),
@@ -97,14 +105,16 @@ class Management:
             operator_policies=await self._all_or_none(PolicyState, f"operator-policies/{vhost}"),
             feature_flags=await self._all_or_none(FeatureFlag, "feature-flags"),
             alarms=await self.alarms(),
+            has_statistics=not overview.disable_stats,
         )
+        return with_computed_policies(listed)
 
     async def version(self) -> Version:
         """Return the major and minor version of the broker."""
-        major, minor, *_ = (_read(TypeAdapter(_Overview), await self.ask("GET", "overview")).rabbitmq_version).split(
-            "."
-        )
-        return int(major), int(minor)
+        return (await self._overview()).version
+
+    async def _overview(self) -> _Overview:
+        return _read(TypeAdapter(_Overview), await self.ask("GET", "overview"))
 
     async def alarms(self) -> tuple[Alarm, ...] | None:
         """Return the present memory and disk alarms of the whole cluster."""

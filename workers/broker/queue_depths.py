@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 class Depth:
     """The messages of one queue. ``depth`` is None if the queue does not exist.
 
-    ``hidden`` counts dead letters that RabbitMQ cannot deliver. It is None without the management API.
+    ``hidden`` counts dead letters that RabbitMQ cannot deliver. It is None without the management API's statistics.
     """
 
     name: str
@@ -45,7 +45,7 @@ async def depths(amqp_url: str, management: Management | None) -> tuple[Depth, .
 
 
 async def _with_management(management: Management, found: list[Depth]) -> list[Depth]:
-    queues = {queue.name: queue for queue in await management.queues()}
+    queues = {queue.name: queue for queue in await management.queues() if queue.is_counted}
     return [
         replace(depth, depth=queue.messages, hidden=queue.hidden) if (queue := queues.get(depth.name)) else depth
         for depth in found

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
 from workers.broker.topology import Binding, Plan, Version
 
@@ -35,7 +35,10 @@ class State(BaseModel):
 
 
 class QueueState(State):
-    """A queue. Its counts and its applied policy can be five seconds old."""
+    """A queue. Its counts and its applied policy can be five seconds old.
+
+    Both are statistics, which a new queue lacks and a broker can turn off. Ask ``is_counted`` and ``is_policy_known`` first.
+    """
 
     name: str
     type: str = "classic"
@@ -46,6 +49,21 @@ class QueueState(State):
     messages: int = 0
     messages_ready: int = 0
     messages_unacknowledged: int = 0
+
+    @model_validator(mode="before")
+    @classmethod
+    def _null_is_missing(cls, given: object) -> object:
+        return {key: value for key, value in given.items() if value is not None} if isinstance(given, dict) else given
+
+    @property
+    def is_counted(self) -> bool:
+        """Tell whether RabbitMQ gave the counts."""
+        return {"messages", "messages_ready", "messages_unacknowledged"} <= self.model_fields_set
+
+    @property
+    def is_policy_known(self) -> bool:
+        """Tell whether ``applied`` knows the policies."""
+        return "effective_policy_definition" in self.model_fields_set
 
     @property
     def hidden(self) -> int:
@@ -128,6 +146,7 @@ class BrokerState:
     operator_policies: tuple[PolicyState, ...] | None
     feature_flags: tuple[FeatureFlag, ...] | None
     alarms: tuple[Alarm, ...] | None
+    has_statistics: bool = True
 
     @property
     def queue_bindings(self) -> frozenset[Binding]:
@@ -137,6 +156,41 @@ class BrokerState:
             for one in self.bindings
             if one.destination_type == "queue"
         )
+
+
+def with_computed_policies(broker: BrokerState) -> BrokerState:
+    """Return the state in which each queue without statistics has what the lists of policies say about it."""
+    if broker.policies is None:
+        return broker
+    queues = {
+        name: queue if queue.is_policy_known else _computed(queue, broker.policies, broker.operator_policies or ())
+        for name, queue in broker.queues.items()
+    }
+    return replace(broker, queues=queues)
+
+
+def _computed(queue: QueueState, policies: Sequence[PolicyState], operators: Sequence[PolicyState]) -> QueueState:
+    """Apply one policy and one operator policy. Of two numbers the smaller one applies. Otherwise the operator's wins."""
+    policy, operator = (
+        _chosen(queue.name, queue.policy, policies),
+        _chosen(queue.name, queue.operator_policy, operators),
+    )
+    definition = dict(policy.definition) if policy else {}
+    for key, value in operator.definition.items() if operator else ():
+        own = definition.get(key)
+        definition[key] = min(own, value) if isinstance(own, int) and isinstance(value, int) else value
+    return queue.model_copy(
+        update={
+            "policy": policy.name if policy else None,
+            "operator_policy": operator.name if operator else None,
+            "effective_policy_definition": definition,
+        }
+    )
+
+
+def _chosen(queue: str, named: str | None, policies: Sequence[PolicyState]) -> PolicyState | None:
+    """Return the policy that RabbitMQ names for the queue. Some versions name none."""
+    return next(iter([one for one in policies if one.name == named] or _highest(queue, policies)), None)
 
 
 def is_current(plan: Plan, broker: BrokerState) -> bool:
@@ -149,8 +203,10 @@ def is_current(plan: Plan, broker: BrokerState) -> bool:
 
 
 def _shows_its_policies(queue: QueueState, broker: BrokerState) -> bool:
+    if not broker.has_statistics:
+        return True  # nothing lags
     if broker.policies is None or broker.operator_policies is None:
-        return bool(queue.policy)
+        return bool(queue.policy) and queue.is_policy_known
     operators, policies = _highest(queue.name, broker.operator_policies), _highest(queue.name, broker.policies)
     if (queue.operator_policy or "") not in ({policy.name for policy in operators} or {""}):
         return False

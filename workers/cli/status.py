@@ -253,6 +253,8 @@ def show_reconciliation(found: Reconciliation, queues: Sequence[Depth], *, is_cl
         if queue.hidden:
             hidden = counted(queue.hidden, "message")
             say_folded(f"WRONG: {queue.name} holds {hidden} that RabbitMQ cannot move: see `pmp doctor`.")
+    if any(queue.hidden is None and queue.depth is not None for queue in queues):
+        hint("Not checked: dead letters that RabbitMQ cannot move. Its management API gave no counts.")
     if not is_clean:
         say("Something is wrong: see the lines above.")
     elif queues:
