@@ -28,6 +28,7 @@ class Provider:
     key: ECKey = field(default_factory=lambda: ECKey.generate_key("P-256", {"kid": "1", "alg": "ES256"}))
     asked: dict[str, dict[str, str]] = field(default_factory=dict)
     """What each code was asked with."""
+    secret: str = SECRET
 
     def app(self) -> Starlette:
         return Starlette(
@@ -63,7 +64,10 @@ class Provider:
         asked = self.asked.pop(form["code"], {})
         digest = hashlib.sha256(form["code_verifier"].encode()).digest()
         is_same = urlsafe_b64encode(digest).decode().rstrip("=") == asked.get("code_challenge")
-        if not is_same or login != f"{CLIENT}:{SECRET}" or form["redirect_uri"] != asked["redirect_uri"]:
+        if login != f"{CLIENT}:{self.secret}":
+            said = "AADSTS7000222: The provided client secret keys are expired. User: ana"
+            return JSONResponse({"error": "invalid_client", "error_description": said}, 401)
+        if not is_same or form["redirect_uri"] != asked["redirect_uri"]:
             return JSONResponse({"error": "invalid_grant"}, 400)
         now = int(time.time())
         claims = {"iss": self.url, "aud": CLIENT, "iat": now, "exp": now + 60, "nonce": asked["nonce"], **self.person}

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 import httpx2
 import pytest
+from structlog.testing import capture_logs
 
 from tests.helpers.console import site_of
 from tests.helpers.databases import sqlite_store
@@ -72,3 +74,26 @@ async def test_the_answer_of_the_provider_works_only_in_the_browser_that_asked(t
         assert (await other.get(answer)).status_code == 502
         assert (await browser.get(answer)).status_code == 303
         assert (await browser.get(answer)).status_code == 502
+
+
+@pytest.mark.parametrize(
+    ("provider", "cause"),
+    [
+        (Provider("", ANA, secret="a newer one"), "invalid_client (AADSTS7000222)"),
+        (Provider("", {**ANA, "exp": 1}), "ID token is not valid"),
+        (Provider("", {**ANA, "iss": "https://other.example.org"}), "(invalid_claim, iss)"),
+        (Provider("", {"sub": "4711"}), "no group in the claim groups"),
+        (Provider("", {"sub": "4711", "_claim_names": {"groups": "src1"}}), "there are too many"),
+        (Provider("", {**ANA, "groups": ["/ops", "/ana"]}), "differs from ops"),
+        (Provider("", {**ANA, "groups": ["0f8fad5b-d9cb-469f-a165-70867728950e"]}), "1 group by id"),
+        (Provider("", {**ANA, "groups": ["ana", "everybody"]}), "2 groups, and"),
+    ],
+)
+async def test_page_and_log_name_the_cause_but_not_the_person(tmp_path: Path, provider: Provider, cause: str) -> None:
+    async with served(tmp_path, provider) as browser:
+        with capture_logs() as lines:
+            page = await browser.get("/sign-in", follow_redirects=True)
+    (reason,) = [line["reason"] for line in lines if line["event"] == "sign_in_failed"]
+    for text in (page.text, reason):
+        assert cause in text
+        assert not re.search(r"\b(ana|4711|0f8fad5b)\b", text)

@@ -18,6 +18,7 @@ from starlette.routing import Route
 
 from workers.runtime.logs import places
 from workers.settings.web import Right, WebSettings
+from workers.web.console.sign_in_causes import why_failed, why_no_rights
 from workers.web.console.visit import Site, signed_in, signed_out
 
 log = structlog.get_logger("pmp.web")
@@ -62,26 +63,34 @@ class IdentityProvider:
         try:
             answer: Response = await self._client.authorize_redirect(request, f"{self._settings.console_url}/signed-in")
         except (HTTPError, OAuthError, ValueError, RuntimeError) as error:
-            return self._failed(error, "The identity provider does not answer.")
+            return self._failed(error, "The sign-in cannot begin.")
         return answer
 
     async def _come_back(self, request: Request) -> Response:
         try:
             token = await self._client.authorize_access_token(request)
             claims: dict[str, object] = dict(token["userinfo"])
-            if self._settings.oidc_groups not in claims:  # some providers tell groups only here
+            if self._settings.oidc_groups not in claims and await self._has_userinfo():  # some tell groups only there
                 more = await self._client.userinfo(token=token)
                 claims |= more if more.get("sub") == claims["sub"] else {}
         except (HTTPError, OAuthError, JoseError, KeyError, ValueError, RuntimeError) as error:
             return self._failed(error, "The identity provider did not sign you in.")
         rights = rights_of(claims, self._settings)
         if not rights:
-            return signed_out(self._site, 403, "You are signed in, but none of your groups may use the console.")
+            cause = why_no_rights(claims, self._settings)
+            log.warning("sign_in_failed", reason=cause)
+            return signed_out(
+                self._site, 403, f"You are signed in, but none of your groups may use the console. {cause}"
+            )
         return signed_in(self._site, self._site.sessions.begin(operator_of(claims), rights))
 
-    def _failed(self, error: Exception, why: str) -> Response:
-        log.warning("sign_in_failed", error=type(error).__name__, where=places(error))
-        return signed_out(self._site, 502, f"{why} Try again.")
+    async def _has_userinfo(self) -> bool:
+        return "userinfo_endpoint" in await self._client.load_server_metadata()
+
+    def _failed(self, error: Exception, what: str) -> Response:
+        cause = why_failed(error)
+        log.warning("sign_in_failed", reason=cause, error=type(error).__name__, where=places(error))
+        return signed_out(self._site, 502, f"{what} {cause}")
 
 
 def operator_of(claims: Mapping[str, object]) -> str:
