@@ -1,7 +1,7 @@
 """The engine for large sites: PostgreSQL, with the driver asyncpg.
 
 Several workers write at the same time. Keys are unique in the database, and a transaction that loses a race runs again. Many rows
-are inserted with COPY. A statement with ON CONFLICT needs a staging table for that.
+are inserted with COPY. A statement with ON CONFLICT needs a staging table for that, and so the right TEMPORARY.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import asyncpg
 from messages.errors import Misconfigured, StoreAway, StoreTooSlow
 from store.age import refuse_newer_store
 from store.contract import Conflict, Row, Transaction, Value
+from store.requirements import check_postgres, driver_address, refuse_rejected_settings, refuse_unwritable
 from store.statements import INSERT, migrations, script_parts, statements
 
 if TYPE_CHECKING:
@@ -111,8 +112,9 @@ _REASONS = (
 class PostgresTransaction(Transaction):
     """An open transaction on a connection of the pool."""
 
-    def __init__(self, connection: asyncpg.Connection[Any]) -> None:
+    def __init__(self, connection: asyncpg.Connection[Any], *, may_stage: bool = True) -> None:
         self._connection = connection
+        self._may_stage = may_stage
         self._statements = statements("postgres")
         self._staging_tables: set[str] = set()
         self.writes = 0
@@ -134,7 +136,7 @@ class PostgresTransaction(Transaction):
     async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
         """Implement ``Transaction.insert_all``."""
         found = self._statements[statement]
-        if found.table is None or len(rows) < _STAGING_ROWS_MIN:
+        if found.table is None or len(rows) < _STAGING_ROWS_MIN or not (self._may_stage or INSERT.fullmatch(found.sql)):
             inserted = 0
             for row in rows:
                 inserted += _changed_rows(await self._connection.execute(found.sql, *row))
@@ -168,8 +170,8 @@ def _changed_rows(status: str) -> int:
 class PostgresStore:
     """A store in a PostgreSQL database. Create it with ``open_postgres``."""
 
-    def __init__(self, pool: asyncpg.Pool[Any], server: str) -> None:
-        self._pool, self._server = pool, server
+    def __init__(self, pool: asyncpg.Pool[Any], server: str, *, may_stage: bool = True) -> None:
+        self._pool, self._server, self._may_stage = pool, server, may_stage
         self._reads: set[asyncio.Task[Any]] = set()
         """The event loop alone would not keep a read whose caller has left."""
 
@@ -193,7 +195,8 @@ class PostgresStore:
             commit_limit = None
             try:
                 async with connection.transaction(isolation=isolation, readonly=readonly):
-                    result = await self._in_time(unit(PostgresTransaction(cast("asyncpg.Connection[Any]", connection))))
+                    tx = PostgresTransaction(cast("asyncpg.Connection[Any]", connection), may_stage=self._may_stage)
+                    result = await self._in_time(unit(tx))
                     commit_limit = asyncio.get_running_loop().call_later(_COMMIT_SECONDS, connection.terminate)
             except asyncpg.LockNotAvailableError:
                 writer = await connection.fetchrow(_LONGEST_WRITER)
@@ -224,6 +227,7 @@ class PostgresStore:
         try:
             async with self._pool.acquire() as connection, connection.transaction():
                 await connection.execute("SELECT pg_advisory_xact_lock($1)", _MIGRATION_LOCK)
+                await refuse_unwritable(cast("asyncpg.Connection[Any]", connection), self._server)
                 await refuse_newer_store(PostgresTransaction(cast("asyncpg.Connection[Any]", connection)))
                 await connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
                 await connection.execute("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout TO DEFAULT")
@@ -247,16 +251,22 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
     """Connect to an existing database. ``migrate`` then creates the tables. ``tls`` verifies the server (rule 63)."""
     try:
         server = _server_name(url)
+        address = driver_address(url)
+        options = {
+            "ssl": tls,
+            "command_timeout": _COMMAND_SECONDS,
+            "server_settings": _session_settings(url),
+            **address.options,
+        }
+        may_stage = await _check_server(address.url, options, server)
         pool = await asyncpg.create_pool(
-            url,
+            address.url,
             connect=_connect,
             init=_let_locks_end_first,
             reset=_keep_session,
             min_size=1,
             max_size=connections,
-            ssl=tls,
-            command_timeout=_COMMAND_SECONDS,
-            server_settings=_session_settings(url),
+            **options,
         )
     except _REFUSED as error:
         raise Misconfigured(f"PostgreSQL {_LOGIN_REFUSED} ({type(error).__name__}).") from None
@@ -270,7 +280,20 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
         raise Misconfigured("PMP_STORE is not a valid address of a PostgreSQL database.") from None
     except _AWAY as error:
         raise _store_away(error, server) from error
-    return PostgresStore(pool, server)
+    return PostgresStore(pool, server, may_stage=may_stage)
+
+
+async def _check_server(url: str, options: Mapping[str, Any], server: str) -> bool:
+    """Run ``check_postgres`` without named statements. Behind a pooler, those of an earlier start would be in the way."""
+    try:
+        connection = await _connect(url, statement_cache_size=0, **options)
+    except asyncpg.PostgresError as error:
+        refuse_rejected_settings(error, server)
+        raise
+    try:
+        return await check_postgres(connection, server)
+    finally:
+        await connection.close(timeout=_HOST_SECONDS)
 
 
 async def _let_locks_end_first(connection: asyncpg.Connection[Any]) -> None:
@@ -292,7 +315,7 @@ async def _connect(url: str, **options: Any) -> asyncpg.Connection[Any]:
     for host in hosts.split(","):
         try:
             one = urlunsplit(parts._replace(netloc=f"{login}{at}{host}"))
-            return _noticing_loss(await asyncpg.connect(one, timeout=_HOST_SECONDS, **options))
+            return _noticing_loss(await asyncpg.connect(one, **{"timeout": _HOST_SECONDS} | options))
         except _AWAY as found:
             error = found
     assert error is not None

@@ -57,9 +57,24 @@ def postgres_tls(url: str, exempt: Collection[str]) -> ssl.SSLContext | None:
         context = ssl.create_default_context(cafile=None if authority == "system" else authority)
         if certificate := asked.get("sslcert"):
             context.load_cert_chain(certificate, asked.get("sslkey"), asked.get("sslpassword", ""))
+        if revoked := asked.get("sslcrl") or os.environ.get("PGSSLCRL"):
+            context.load_verify_locations(cafile=revoked)
+            context.verify_flags |= ssl.VERIFY_CRL_CHECK_CHAIN
     except OSError as error:
         raise Misconfigured(f"A certificate file of PMP_STORE cannot be used ({type(error).__name__}).") from None
+    # asyncpg ignores these parameters, like those above, when it gets a context.
+    context.minimum_version = _tls_version(asked, "ssl_min_protocol_version", context.minimum_version)
+    context.maximum_version = _tls_version(asked, "ssl_max_protocol_version", context.maximum_version)
     return context
+
+
+def _tls_version(asked: Mapping[str, str], parameter: str, default: ssl.TLSVersion) -> ssl.TLSVersion:
+    """Return the version that the address names. Nothing before TLS 1.2 is used."""
+    if not (name := asked.get(parameter)):
+        return default
+    if name.lower() not in {"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}:
+        raise Misconfigured(f"{parameter} in PMP_STORE must be TLSv1.2 or TLSv1.3.")
+    return ssl.TLSVersion.TLSv1_3 if name.endswith("3") else ssl.TLSVersion.TLSv1_2
 
 
 def _strict(hosts: Iterable[str], exempt: Collection[str]) -> list[str]:

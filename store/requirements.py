@@ -1,0 +1,156 @@
+"""What a database must offer. A process that starts without it ends with the cause, before it takes a message."""
+
+from __future__ import annotations
+
+import re
+import sqlite3
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+from urllib.parse import unquote_plus, urlsplit
+
+from messages.errors import Misconfigured
+from store.statements import statements
+
+if TYPE_CHECKING:
+    import asyncpg
+
+_SQLITE_OLDEST = (3, 38)  # for the operator ->>
+_POSTGRES_OLDEST = 12  # for generated columns and tcp_user_timeout
+_TOO_OLD = f"is too old. PMP Workers needs PostgreSQL {_POSTGRES_OLDEST} or newer."
+_POOLER = (
+    "is a connection pooler, such as PgBouncer, that does not pass on synchronous_commit and our time limits. "
+    "Put the address of PostgreSQL itself into PMP_STORE."
+)
+
+_DRIVER_LACKS: Mapping[str, tuple[str, ...]] = {
+    "channel_binding": ("disable", "prefer"),
+    "client_encoding": ("utf8", "utf-8", "auto"),
+    "gssdelegation": ("0",),
+    "gssencmode": ("disable", "prefer"),
+    "hostaddr": (),
+    "load_balance_hosts": ("disable",),
+    "replication": ("0", "false", "off", "no"),
+    "require_auth": (),
+    "requirepeer": (),
+    "requiressl": ("0",),
+    "sslcertmode": ("allow",),
+    "sslcompression": ("0",),
+    "sslcrldir": (),
+    "sslsni": ("1",),
+}
+"""Parameters of libpq that asyncpg does not have, each with the values that allow what asyncpg does anyway."""
+_WE_SET = frozenset(
+    {"fallback_application_name", "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval"}
+)
+
+_OFFERED = """
+    SELECT current_setting('server_encoding') AS encoding,
+           has_database_privilege(current_database(), 'TEMPORARY') AS has_temporary,
+           (SELECT source IN ('client', 'session') FROM pg_settings WHERE name = 'synchronous_commit') AS has_our_settings
+"""
+_CLOSED_TABLES = """
+    SELECT name FROM unnest($1::text[]) AS name
+    WHERE NOT (has_table_privilege(to_regclass(name), 'SELECT') AND has_table_privilege(to_regclass(name), 'INSERT'))
+    ORDER BY name
+"""
+
+
+def refuse_old_sqlite() -> None:
+    """Refuse the SQLite library of this Python if it cannot run our statements."""
+    if sqlite3.sqlite_version_info < _SQLITE_OLDEST:
+        found, oldest = (".".join(map(str, one)) for one in (sqlite3.sqlite_version_info, _SQLITE_OLDEST))
+        raise Misconfigured(
+            f"This Python has SQLite {found}, but PMP Workers needs {oldest} or newer. "
+            "Use a Python with a newer SQLite, or put a PostgreSQL database into PMP_STORE."
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class DriverAddress:
+    """An address of PostgreSQL, as asyncpg needs it."""
+
+    url: str
+    options: Mapping[str, Any]
+    """Arguments of ``asyncpg.connect`` that libpq has in the address."""
+
+
+def driver_address(url: str) -> DriverAddress:
+    """Translate an address that is written for libpq. asyncpg would send the parameters that it lacks to the server.
+
+    Raises:
+        Misconfigured: a parameter demands something that asyncpg cannot do.
+    """
+    base, _, query = url.partition("?")
+    kept: list[str] = []
+    options: dict[str, Any] = {}
+    for pair in filter(None, query.split("&")):
+        name, _, value = map(unquote_plus, pair.partition("="))
+        if name == "connect_timeout":
+            if not re.fullmatch(r"-?[0-9]{1,9}", value):
+                raise Misconfigured("connect_timeout in PMP_STORE must be a whole number of seconds.")
+            options |= {"timeout": int(value)} if int(value) > 0 else {}
+        elif name in _DRIVER_LACKS:
+            _refuse_demand(name, value)
+        elif name not in _WE_SET:
+            kept.append(pair)
+    if "," in urlsplit(url).netloc.rpartition("@")[2] and "target_session_attrs=" not in query:
+        kept.append("target_session_attrs=read-write")  # The first host may be the standby.
+    return DriverAddress(f"{base}?{'&'.join(kept)}" if kept else base, options)
+
+
+def _refuse_demand(name: str, value: str) -> None:
+    allowed = _DRIVER_LACKS[name]
+    if value.lower() not in allowed:
+        otherwise = f", or set it to {' or '.join(allowed)}" if allowed else ""
+        raise Misconfigured(
+            f"The PostgreSQL driver cannot do what {name} in PMP_STORE demands. Remove it{otherwise}. "
+            "sslmode=verify-full encrypts the connection and verifies the server."
+        )
+
+
+def refuse_rejected_settings(error: asyncpg.PostgresError, server: str) -> None:
+    """Name the cause if the server ended a new connection because of its settings. Return after any other error."""
+    text, state = str(error), getattr(error, "sqlstate", None) or ""
+    if state == "08P01" and "unsupported startup parameter" in text:
+        raise Misconfigured(f"{server} {_POOLER}") from None
+    if state == "42704" and "tcp_user_timeout" in text:
+        raise Misconfigured(f"{server} {_TOO_OLD}") from None
+    if state in {"42704", "42602", "42601", "22023", "55P02"}:  # unknown, bad name, bad syntax, bad value, fixed
+        named = re.search(r'parameter "([\w.]+)"', text)  # The rest of the text may have a value.
+        what = f"the parameter {named[1]}" if named else "a parameter"
+        raise Misconfigured(f"{server} does not accept {what} in PMP_STORE. Check its name and value.") from None
+
+
+async def check_postgres(connection: asyncpg.Connection[Any], server: str) -> bool:
+    """Return whether the user may create temporary tables.
+
+    Raises:
+        Misconfigured: the server is too old, is behind a pooler, or cannot store every name.
+    """
+    if connection.get_server_version().major < _POSTGRES_OLDEST:
+        raise Misconfigured(f"{server} {_TOO_OLD}")
+    (offered,) = await connection.fetch(_OFFERED)
+    if not offered["has_our_settings"]:
+        raise Misconfigured(f"{server} {_POOLER}")
+    if offered["encoding"] != "UTF8":
+        raise Misconfigured(
+            f"The database in PMP_STORE has the encoding {offered['encoding']}, but names need UTF8. Create one with "
+            "`createdb --template=template0 --encoding=UTF8`, and move any data there with pg_dump."
+        )
+    return bool(offered["has_temporary"])
+
+
+async def refuse_unwritable(connection: asyncpg.Connection[Any], server: str) -> None:
+    """Refuse a database that this user cannot write to. Commands that only read do not ask."""
+    if await connection.fetchval("SELECT current_setting('transaction_read_only')::bool"):
+        raise Misconfigured(
+            f"{server} accepts no writes: it is a standby, or default_transaction_read_only is on. Name the primary in "
+            "PMP_STORE. If the address moves in a failover, add target_session_attrs=read-write."
+        )
+    tables = [name.removeprefix("count.") for name in statements("postgres") if name.startswith("count.")]
+    if closed := [row["name"] for row in await connection.fetch(_CLOSED_TABLES, tables)]:
+        more = f" and {len(closed) - 1} more" if len(closed) > 1 else ""
+        raise Misconfigured(
+            f"The PostgreSQL user in PMP_STORE may not read and write the table {closed[0]}{more}. Make it their owner."
+        )
