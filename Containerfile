@@ -1,4 +1,5 @@
-# The image of PMP Workers. Any base with Debian's or Red Hat's Python 3.11 or newer works.
+# The image of PMP Workers. The base needs Python 3.11 or newer and, unless PMP_STORE names PostgreSQL, SQLite 3.38 or newer.
+# Debian 12 has both. The SQLite of Red Hat 9 and Ubuntu 22.04 is too old.
 #     podman build -t pmp .          docker build -t pmp -f Containerfile .
 ARG BASE=docker.io/library/python:3.13-slim
 FROM $BASE AS build

@@ -21,6 +21,7 @@ import aiosqlite
 from messages.errors import Misconfigured, PmpError, StoreAway, StoreUnusable
 from store.age import refuse_newer_store
 from store.contract import Conflict, Row, Transaction, Value
+from store.requirements import refuse_old_sqlite
 from store.statements import migrations, script_parts, statements
 
 T = TypeVar("T")
@@ -123,6 +124,7 @@ class SqliteStore:
 
 async def open_sqlite(path: Path) -> SqliteStore:
     """Open the file, or create it."""
+    refuse_old_sqlite()
     try:
         with suppress(FileExistsError):
             _make_private(path)
