@@ -21,6 +21,7 @@ from tenacity import stop_after_attempt
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.snapshot import (
+    COUNTS,
     Alarm,
     BindingState,
     BrokerState,
@@ -84,8 +85,17 @@ class Management:
     timeout_seconds: float = TIMEOUT_SECONDS
 
     async def queues(self) -> tuple[QueueState, ...]:
-        """Return all queues of the virtual host."""
-        return await self._all(QueueState, f"queues/{quote(self.vhost, safe='')}")
+        """Return all queues of the virtual host. Those without statistics get the totals that the queues keep themselves."""
+        path = f"queues/{quote(self.vhost, safe='')}"
+        queues = await self._all(QueueState, path)
+        if all(one.is_counted for one in queues):
+            return queues
+        totals = {
+            one.name: one.model_dump(include=set(COUNTS))
+            for one in await self._all(QueueState, f"{path}?disable_stats=true&enable_queue_totals=true")
+            if one.is_counted
+        }
+        return tuple(one if one.is_counted else one.model_copy(update=totals.get(one.name)) for one in queues)
 
     async def snapshot(self) -> BrokerState:
         """Return the present state of the virtual host.

@@ -47,7 +47,9 @@ async def depths(amqp_url: str, management: Management | None) -> tuple[Depth, .
 async def _with_management(management: Management, found: list[Depth]) -> list[Depth]:
     queues = {queue.name: queue for queue in await management.queues() if queue.is_counted}
     return [
-        replace(depth, depth=queue.messages, hidden=queue.hidden) if (queue := queues.get(depth.name)) else depth
+        replace(depth, depth=max(queue.messages, depth.depth or 0), hidden=queue.hidden)
+        if (queue := queues.get(depth.name))
+        else depth
         for depth in found
     ]
 

@@ -20,6 +20,7 @@ def _table(value: object) -> object:
 Scalar = str | int | bool | float | None | list[object] | dict[str, object]
 Table = Annotated[Mapping[str, Scalar], BeforeValidator(_table)]
 
+COUNTS = frozenset({"messages", "messages_ready", "messages_unacknowledged"})
 _ARGUMENT_WINS = frozenset({"dead-letter-exchange", "dead-letter-routing-key", "dead-letter-strategy"})
 """For these keys a queue's argument beats its policy. Of two numbers the smaller one applies. Otherwise the policy wins."""
 _POLICY_KINDS = {
@@ -58,7 +59,7 @@ class QueueState(State):
     @property
     def is_counted(self) -> bool:
         """Tell whether RabbitMQ gave the counts."""
-        return {"messages", "messages_ready", "messages_unacknowledged"} <= self.model_fields_set
+        return self.model_fields_set >= COUNTS
 
     @property
     def is_policy_known(self) -> bool:
