@@ -23,10 +23,12 @@ from store.contract import as_text
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
 from workers.cli.app import AsJson, WrongUse, existing_store, site_settings
+from workers.cli.bounces import bounce
 from workers.cli.output import hint, moment, print_json, print_list, say
 from workers.factory import now, renderer_of, transport_of
 
 app = App(name="mail", help="Read the e-mails in the mail folder. Preview every notice.")
+app.command(bounce)
 
 
 @app.command(name="list")

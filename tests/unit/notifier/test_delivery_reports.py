@@ -1,0 +1,93 @@
+"""Only a report of a failure names an address. The sample is a report that Postfix 3.7 wrote."""
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from messages.errors import Invalid
+from messages.mail import MailBounced
+from notifier.delivery_reports import Failure, failures_in
+
+REPORT = (Path(__file__).parent / "reports" / "postfix_unknown_user.eml").read_bytes()
+GONE = "gone.example@example.org"
+
+
+def changed(old, new, report=REPORT):
+    assert old.encode() in report
+    return report.replace(old.encode(), new.encode())
+
+
+@pytest.mark.parametrize(
+    "report",
+    [
+        REPORT,
+        changed("\n", "\r\n"),
+        b"From MAILER-DAEMON Fri Dec 25 20:50:10 2026\n" + REPORT,
+        REPORT.partition(b"Reply-To")[0],
+        changed("Action: failed\nStatus: 5.1.1", "ACTION: Failed\nstatus:\n 5.1.1 (no such mailbox)"),
+        changed("Final-Recipient: rfc822; gone.example", "Final-Recipient: rfc822; forwarded"),
+        changed("Original-Recipient: rfc822;gone.example@example.org\n", ""),
+        changed("message/delivery-status", "message/global-delivery-status"),
+    ],
+    ids=["as written", "CRLF", "piped", "cut", "spelling", "forwarded address", "no original", "international"],
+)
+def test_a_report_gives_the_same_message_in_every_form(report):
+    at = datetime(2026, 12, 25, 20, 50, 10, tzinfo=UTC)
+    bounced = MailBounced(address=GONE, permanence="permanent", bounced_at=at, status="5.1.1")
+    assert failures_in(report) == [Failure(failures_in(REPORT)[0].message_id, bounced)]
+
+
+def test_each_report_and_recipient_has_its_own_id():
+    more = "Final-Recipient: rfc822; b@example.org\nAction: failed\nStatus: 5.1.2\n\nFinal-Recipient:"
+    found = [*failures_in(changed("Final-Recipient:", more)), *failures_in(changed("B23CE22400E", "1"))]
+    assert [one.bounced.address for one in found] == ["b@example.org", GONE, GONE]
+    assert len({one.message_id for one in found}) == 3
+
+
+@pytest.mark.parametrize(
+    ("statuses", "permanence"),
+    [("5.0.0 5.1.10 5.2.1 5.4.4", "permanent"), ("4.4.7 5.1.8 5.2.2 5.3.4 5.7.1 5.7.26", "transient")],
+)
+def test_only_a_fault_of_the_address_is_permanent(statuses, permanence):
+    found = {failures_in(changed("5.1.1", status))[0].bounced.permanence for status in statuses.split()}
+    assert found == {permanence}
+
+
+@pytest.mark.parametrize("action", ["delayed", "delivered", "relayed", "expanded"])
+def test_other_actions_name_nobody(action):
+    assert failures_in(changed("Action: failed", f"Action: {action}")) == []
+
+
+@pytest.mark.parametrize(
+    "head",
+    [
+        "Subject: Away",
+        "Content-Type: message/rfc822",
+        "Content-Type: multipart/report; report-type=disposition-notification",
+    ],
+)
+def test_a_quoted_or_forwarded_report_is_none(head):
+    assert failures_in(f"{head}\n\n".encode() + REPORT) is None
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "named"),
+    [
+        ("Status: 5.1.1", "Status: 2.0.0", "Status"),
+        ("Action: failed\n", "", "Action"),
+        (GONE, "gone", "Final-Recipient"),
+    ],
+)
+def test_a_damaged_report_names_the_field(old, new, named):
+    (found,) = failures_in(changed(old, new))
+    assert isinstance(found, Invalid)
+    assert named in str(found)
+
+
+@given(st.integers(0, 2000), st.binary(max_size=20))
+def test_no_damage_stops_the_reader(place, noise):
+    found = failures_in(REPORT[:place] + noise + REPORT[place + 5 :])
+    assert all(isinstance(one, Failure | Invalid) for one in found or ())

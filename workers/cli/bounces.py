@@ -1,0 +1,102 @@
+"""`pmp mail bounce`: publish what delivery reports say."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections import Counter
+from pathlib import Path
+from typing import Annotated
+
+from cyclopts import Parameter
+
+from messages.errors import Invalid, Permanent
+from notifier.delivery_reports import BYTES_READ, failures_in, files_in
+from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
+from workers.cli.files import APP_ID
+from workers.cli.output import hint, print_json, say
+from workers.client import Publisher
+
+_COUNTED = {
+    "published": "Bounces published",
+    "without_failure": "Reports without a failure",
+    "not_reports": "Other e-mails",
+    "unreadable": "Not readable",
+}
+
+
+async def bounce(
+    source: Annotated[
+        Path | None,
+        Parameter(
+            help="An e-mail, or a folder or Maildir of them. Without it, or with -, standard input.",
+            allow_leading_hyphen=True,
+        ),
+    ] = None,
+    /,
+    *,
+    delete: Annotated[bool, Parameter(negative="", help="Delete each report when RabbitMQ has its bounces.")] = False,
+    json: AsJson = False,
+) -> int:
+    """Read delivery reports (RFC 3464), and publish mail.bounced for each address that failed.
+
+    A report counts once, however often it is read. Reports of delays and other e-mails change nothing.
+
+    Exit code 1: a report cannot be read. The others were published.
+    """
+    files, counts = _files(source), Counter[str]()
+    publisher = Publisher(broker_url(site_settings()), app_id=APP_ID)
+    try:
+        for file in files:
+            try:
+                counts += await _publish(file, publisher, delete=delete)
+            except OSError as error:
+                hint(f"{file or 'Standard input'}: {error.strerror}.")
+                counts["unreadable"] += 1
+    finally:
+        await publisher.close()
+    if json:
+        print_json({name: counts[name] for name in _COUNTED})
+    else:
+        say(" ".join(f"{words}: {counts[name]:,}." for name, words in _COUNTED.items()))
+    return AT_FAULT if counts["unreadable"] else GOOD
+
+
+def _files(source: Path | None) -> list[Path | None]:
+    """Return the files to read. None is standard input."""
+    if source is None and sys.stdin.isatty():
+        raise WrongUse("Name a file or a folder, or pipe an e-mail into this command.")
+    if source is None or str(source) == "-":
+        return [None]
+    try:
+        return [*files_in(source)] if source.is_dir() else [source]
+    except OSError as error:
+        raise Permanent(f"{source} cannot be read: {error.strerror}.") from None
+
+
+def _beginning(file: Path | None) -> bytes:
+    if file is not None:
+        with file.open("rb") as opened:
+            return opened.read(BYTES_READ)
+    content = sys.stdin.buffer.read(BYTES_READ)
+    while sys.stdin.buffer.read(BYTES_READ):  # a mail server takes a closed pipe for a failure
+        pass
+    return content
+
+
+async def _publish(file: Path | None, publisher: Publisher, *, delete: bool) -> Counter[str]:
+    failures = failures_in(_beginning(file))
+    if failures is None:
+        return Counter(not_reports=1)
+    counts = Counter(without_failure=int(not failures))
+    for one in failures:
+        if isinstance(one, Invalid):
+            hint(f"{file or 'Standard input'}: {one}")
+            counts["unreadable"] = 1
+        else:
+            await publisher.connect()
+            await publisher.publish(one.bounced, message_id=one.message_id)
+            counts["published"] += 1
+    if delete and file is not None and not counts["unreadable"]:
+        await asyncio.to_thread(file.unlink, missing_ok=True)
+    return counts
