@@ -14,6 +14,7 @@ from typing import Literal, Self, cast
 
 from aiosmtplib import (
     SMTP,
+    SMTPAuthenticationError,
     SMTPConnectError,
     SMTPException,
     SMTPResponseException,
@@ -23,6 +24,7 @@ from aiosmtplib import (
 
 from messages import errors
 from notifier.conversation import ConnectionExpired, Stage, deliver, result_of_reply
+from notifier.oauth import NoToken, OAuthClient, Tokens
 from notifier.render import Mail
 from notifier.transport import Accepted, BeforeFinal, Refused, Sent, ServerMisconfigured, Temporary
 
@@ -48,6 +50,7 @@ class SmtpSettings:
         command_seconds: the limit for the answer to a command.
         final_seconds: the limit for the answer to the content. RFC 5321 §4.5.3.2.6 requires ten minutes, because the e-mail may
             be delivered twice if we give up early.
+        oauth: log in with a token of this client (XOAUTH2) instead of the password.
     """
 
     host: str
@@ -63,8 +66,11 @@ class SmtpSettings:
     connect_seconds: float = 30.0
     command_seconds: float = 60.0
     final_seconds: float = 600.0
+    oauth: OAuthClient | None = None
 
     def __post_init__(self) -> None:
+        if self.oauth is not None and (self.username is None or self.password is not None):
+            raise errors.Misconfigured("OAuth needs the mailbox in smtp_username, and no smtp_password")
         if self.ca_file is not None and self.tls == "none":
             raise errors.Misconfigured(
                 "smtp_ca_file is of no use without TLS, and nothing would be verified: set smtp_tls"
@@ -98,14 +104,17 @@ class SmtpTransport:
     """A pool of connections to one mail server.
 
     A connection is opened when an e-mail needs one, and kept for the next e-mail. After a refusal it is reset before it is used
-    again. After any other problem, such as a missing answer, it is closed.
+    again. After any other problem, such as a missing answer, it is closed. After a temporary refusal only the last connection
+    stays open, because the server may count them.
     """
 
     def __init__(self, settings: SmtpSettings) -> None:
         self._settings = settings
         self._places = asyncio.Semaphore(settings.connections)
         self._idle: list[_Connection] = []
+        self._in_use = 0
         self._context: ssl.SSLContext | None = None
+        self._tokens: Tokens | None = None
         self._local_hostname = settings.local_hostname or socket.gethostname()
 
     async def __aenter__(self) -> Self:
@@ -115,6 +124,8 @@ class SmtpTransport:
             except OSError as error:
                 reason = "holds no certificate" if isinstance(error, ssl.SSLError) else "cannot be read"
                 raise errors.Misconfigured(f"smtp_ca_file {self._settings.ca_file} {reason}") from error
+        if self._settings.oauth is not None:
+            self._tokens = Tokens(self._settings.oauth, self._context, self._settings.connect_seconds)
         return self
 
     async def __aexit__(
@@ -144,6 +155,7 @@ class SmtpTransport:
 
     async def _send(self, connection: _Connection, mail: Mail, before_final: BeforeFinal) -> Sent:
         outcome: Sent | None = None
+        self._in_use += 1
         try:
             if connection.reset_due:
                 await self._reset(connection)
@@ -161,11 +173,14 @@ class SmtpTransport:
             self._put_back(connection, outcome)
 
     def _put_back(self, connection: _Connection, outcome: Sent | None) -> None:
+        self._in_use -= 1
         connection.mails += 1
         connection.used_at_seconds = asyncio.get_running_loop().time()
         match outcome:
             case Accepted():
                 connection.reset_due = False
+            case Temporary(code=int()) if self._in_use or self._idle:
+                connection.quit()
             case Refused() | Temporary(code=int()):
                 connection.reset_due = True
             case _:
@@ -200,6 +215,7 @@ class SmtpTransport:
             port=settings.port,
             username=settings.username,
             password=settings.password,
+            oauth_token_generator=self._tokens.get if self._tokens else None,
             local_hostname=self._local_hostname,
             timeout=settings.connect_seconds,
             use_tls=settings.tls == "tls",
@@ -211,8 +227,13 @@ class SmtpTransport:
             await smtp.connect()
             if smtp.is_ehlo_or_helo_needed:
                 await smtp.ehlo()
+        except NoToken as error:
+            connection.abort()
+            return error.result
         except (SMTPException, OSError) as error:
             connection.abort()
+            if self._tokens and isinstance(error, SMTPAuthenticationError) and error.code >= 500:
+                self._tokens.forget()
             return _not_opened(error)
         except asyncio.CancelledError:
             connection.abort()

@@ -15,6 +15,7 @@ from handlers.patient_keys import use_secret
 from handlers.publishers import Publishers
 from handlers.roles import load_roles
 from handlers.secrets import Vault
+from messages.errors import Misconfigured
 from notifier.address import WARRANTY, Sender
 from store.contract import Store, is_postgres
 from store.operations.audit import Operator
@@ -116,10 +117,18 @@ def renderer_of(settings: Settings) -> Renderer:
 def transport_of(settings: Settings) -> Transport:
     """Return the transport for e-mails: a folder or a mail server."""
     from notifier.folder import FolderTransport
+    from notifier.oauth import OAuthClient
     from notifier.smtp import SmtpSettings, SmtpTransport
 
     if settings.transport == "folder":
         return FolderTransport(settings.mail_folder)
+    client = (
+        settings.smtp_oauth_token_url,
+        settings.smtp_oauth_client_id,
+        settings.smtp_oauth_client_secret.get_secret_value(),
+    )
+    if any(client) and not all(client):
+        raise Misconfigured("OAuth needs smtp_oauth_token_url, smtp_oauth_client_id and smtp_oauth_client_secret.")
     return SmtpTransport(
         SmtpSettings(
             host=settings.smtp_host,
@@ -130,6 +139,7 @@ def transport_of(settings: Settings) -> Transport:
             ca_file=settings.smtp_ca_file,
             local_hostname=settings.smtp_local_hostname or None,
             connections=settings.smtp_connections,
+            oauth=OAuthClient(*client, settings.smtp_oauth_scope) if any(client) else None,
         )
     )
 

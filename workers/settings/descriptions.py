@@ -17,7 +17,16 @@ from workers.settings.sources import Origin, origin, read_file, settings_file
 from workers.settings.web import WebSettings
 
 _URLS = ("amqp_url", "management_url", "store")
-_SECRETS = (*_URLS, "smtp_password", "oidc_client_secret", "sealing_keys", "report_keys", "audit_key", "audit_keys")
+_SECRETS = (
+    *_URLS,
+    "smtp_password",
+    "smtp_oauth_client_secret",
+    "oidc_client_secret",
+    "sealing_keys",
+    "report_keys",
+    "audit_key",
+    "audit_keys",
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -71,6 +71,12 @@ class Settings(WebSettings):
     )
     smtp_username: str = Field("", description="The login at the mail server. If empty, there is no login.")
     smtp_password: SecretStr = Field(SecretStr(""), description="The password at the mail server.")
+    smtp_oauth_token_url: str = Field(
+        "", description="Where to get OAuth 2 tokens for the mail server. If set, they replace the password (XOAUTH2)."
+    )
+    smtp_oauth_client_id: str = Field("", description="The client id at the token server.")
+    smtp_oauth_client_secret: SecretStr = Field(SecretStr(""), description="The client secret at the token server.")
+    smtp_oauth_scope: str = Field("", description="The scope of the tokens. If empty, the token server decides.")
     smtp_connections: int = Field(
         16, ge=1, le=32,
         description="The most open connections to the mail server. If a relay is killed, so many e-mails may be sent twice.",
@@ -231,6 +237,16 @@ class Settings(WebSettings):
         elif "://" in where:
             raise ValueError("must be a SQLite file's path, or an address that begins with postgresql://")
         return store
+
+    @field_validator("smtp_oauth_token_url")
+    @classmethod
+    def _is_token_server(cls, url: str, info: ValidationInfo) -> str:
+        parts = urlsplit(url)
+        if url and not (re.fullmatch(r"https?://[!-~]+", url) and parts.hostname and parts.username is None):
+            raise ValueError("must be an address that begins with https://, without a user")
+        _refuse_wrong_port(parts)
+        refuse_unverified_address(url, info.data.get("unverified_hosts", ()))
+        return url
 
     @field_validator("smtp_tls")
     @classmethod
