@@ -24,6 +24,7 @@ from bench.histories import histories
 from bench.load import FILE_QUEUE, RECORD_QUEUE
 from bench.mails import mails
 from bench.stage import Stage
+from bench.throttled import throttled
 from workers.broker.declare import declare
 from workers.broker.management import Management, vhost_of
 from workers.broker.topology import plan
@@ -36,6 +37,7 @@ FIGURES: Mapping[str, Figure] = {
     "latency": figures.latency,
     "histories": histories,
     "mails": mails,
+    "throttled": throttled,
     "entrance": entrance,
     "memory": figures.memory,
     "bodies": figures.bodies,
@@ -44,7 +46,7 @@ FIGURES: Mapping[str, Figure] = {
     "growth": growth,
     "console": console,
 }
-LONG = frozenset({"bodies", "console", "day", "growth"})
+LONG = frozenset({"bodies", "console", "day", "growth", "throttled"})
 QUICK = Size(
     records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
     console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8,

@@ -36,7 +36,7 @@ class Template:
         on_unknown: what to do if nobody knows whether it was sent. ``resend`` sends it once more with the same Message-ID.
             ``hold`` leaves the decision to an operator.
         deadline_days: for so many days it is worth sending.
-        urgent: it is sent even if the recipient has reached the hourly limit, or if earlier e-mails came back.
+        urgent: it is sent first, even if the recipient has reached the hourly limit, or if earlier e-mails came back.
         digest: it is sent regularly, so it has a List-Id.
         disclaimer: it is about prescription data, so it ends with the programme's disclaimer (rule 50).
         listed_in: if several such notices to one person are due at the same time, this notice replaces them and lists them.

@@ -38,6 +38,9 @@ _LOGIN_FAILED = frozenset({454, 530, 534, 535, 538})
 """The login or the encryption is missing or wrong (RFC 4954 §6). This does not depend on the command."""
 _ABOUT_THIS_MAIL = frozenset({552, 555})
 """The e-mail is too large, or its address is international. Other refusals of the sender concern all e-mails."""
+_BUSY = frozenset({421, 432})
+"""The service is not available (RFC 5321 §4.2.3), or has too many connections from us (Microsoft 365)."""
+_NOT_ALLOWED = ("4.7.1 ", "5.7.")
 
 
 def _accepts(stage: Stage, code: int) -> bool:
@@ -56,7 +59,7 @@ def result_of_reply(stage: Stage, code: int, reply: str) -> Sent:
     if code in _LOGIN_FAILED:
         return ServerMisconfigured(f"{code} at {stage.value}: {reply}")
     if 400 <= code < 500:
-        return Temporary(code, reply)
+        return Temporary(code, reply, is_about_site=code in _BUSY or stage in (Stage.CONNECT, Stage.SENDER))
     if 500 <= code < 600:
         return _refused(stage, code, reply)
     if stage is Stage.CONTENT:
@@ -67,7 +70,14 @@ def result_of_reply(stage: Stage, code: int, reply: str) -> Sent:
 def _refused(stage: Stage, code: int, reply: str) -> Refused | ServerMisconfigured:
     if stage is Stage.CONNECT or (stage is Stage.SENDER and code not in _ABOUT_THIS_MAIL):
         return ServerMisconfigured(f"{code} at {stage.value}: {reply}")
-    return Refused(code, reply)
+    return Refused(code, reply, is_after_recipient=stage in (Stage.DATA, Stage.CONTENT))
+
+
+def _result_after_login(stage: Stage, code: int, reply: str) -> Sent:
+    """After the login, 454 means "too fast" (Amazon SES), unless its status says that we lack a right (RFC 3463 §3.8)."""
+    if code == 454 and not reply.startswith(_NOT_ALLOWED):
+        return Temporary(code, plain_reply(reply), is_about_site=True)
+    return result_of_reply(stage, code, reply)
 
 
 class ConnectionExpired(Exception):
@@ -115,7 +125,7 @@ async def deliver(
         if is_reused and stage is Stage.SENDER and reply.code == 421:
             raise ConnectionExpired
         if not _accepts(stage, reply.code):
-            return result_of_reply(stage, reply.code, reply.message)
+            return _result_after_login(stage, reply.code, reply.message)
     await before_final()
     return await _content(smtp, mail.content, final_seconds)
 
@@ -133,4 +143,4 @@ async def _content(smtp: SMTP, content: bytes, final_seconds: float) -> Sent:
         return Unknown("the connection was lost after the content went out")
     except SMTPResponseException:
         return Unknown("the answer to the content could not be read")
-    return result_of_reply(Stage.CONTENT, reply.code, reply.message)
+    return _result_after_login(Stage.CONTENT, reply.code, reply.message)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Protocol, Self, TypeAlias
 
@@ -28,6 +28,8 @@ class Temporary:
 
     code: int | None
     reply: str
+    is_about_site: bool = field(default=False, compare=False)
+    """Whether step or code show that the reply cannot be about this e-mail."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +38,8 @@ class Refused:
 
     code: int
     reply: str
+    is_after_recipient: bool = field(default=False, compare=False)
+    """Whether the server had accepted the recipient."""
 
 
 @dataclass(frozen=True, slots=True)

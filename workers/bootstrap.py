@@ -224,6 +224,7 @@ async def _relay_tasks(
         store, renderer, transport, now, settings.machine, settings.lease_seconds,
         RecipientRules(settings.programme.mails_per_recipient_hour, renderer.urgent),
         partial(with_links_opened, vault=processor.programme.vault),
+        connections=settings.smtp_connections, policy=settings.programme,
     )  # fmt: skip
     publish = OutboxPublisher(
         store, settings.amqp_url.get_secret_value(), now,

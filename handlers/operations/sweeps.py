@@ -69,7 +69,13 @@ def _midnight(context: Context, days_ago: int) -> datetime:
 RETENTION = ChoreSweep("retention", time(3, 30), (_sent, _refused, _messages, _sealings))
 
 
-# What needs a person at once is e-mailed to the operators on call: once when it begins, and once when it is over.
+# What needs a person at once is e-mailed to the operators on call: once when it begins, and once when it is over. The relay
+# sends neither if it is over before the first one has left.
+
+_STARTING = timedelta(minutes=5)
+_SOLVED_BY_STARTING = frozenset(
+    {"nobody_consumes", "sweep_missed", "retries_overdue", "mail_stands_still", "events_stand_still"}
+)
 
 
 @every(minutes=1)
@@ -80,19 +86,26 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
         seen = await needs.look(context.tx, context.policy, context.now)
         urgent = [need for need in seen.needs if need.urgency == "now"]
         names, told = {need.name for need in urgent}, await alarms.told(context.tx)
+        is_starting = not any(
+            "scheduler" in one.roles and one.started_at + _STARTING <= context.now <= one.seen_at + needs.SILENT
+            for one in seen.status.processes
+        )
         for name in sorted(names - told):
             await alarms.begin(context.tx, name, context.now)
             reasons: list[JsonValue] = [f"{need.text}. {need.detail}" for need in urgent if need.name == name]
-            _tell(context, name, "now", reasons)
+            can_wait = is_starting and name in _SOLVED_BY_STARTING
+            _tell(context, name, "now", reasons, context.now + _STARTING if can_wait else None)
         for name in sorted(told - names):
             await alarms.end(context.tx, name)
             _tell(context, name, "over", [])
     yield
 
 
-def _tell(context: Context, name: str, state: str, reasons: list[JsonValue]) -> None:
+def _tell(context: Context, name: str, state: str, reasons: list[JsonValue], due_at: datetime | None = None) -> None:
     help_ = needs.HELP[name]
     steps: list[JsonValue] = [step.replace("`", "") for step in help_.steps]
     facts: dict[str, JsonValue] = {"state": state, "title": help_.title, "reasons": reasons, "steps": steps}
     for person in context.programme.operators_on_call:
-        context.notify("administrators.need", person, facts, occasion=f"{name}:{state}:{context.now.isoformat()}")
+        context.notify(
+            "administrators.need", person, facts, occasion=f"{name}:{state}:{context.now.isoformat()}", due_at=due_at
+        )

@@ -9,14 +9,14 @@ States of an outgoing message:
 * ``refused``: The server refused the address for good, or the address is impossible.
 * ``unknown``: Nobody knows whether the e-mail was sent. ``judge`` sends it once more or holds it.
 * ``held``: An operator must decide about it.
-* ``discarded``: An operator decided that it is never sent.
+* ``discarded``: It is never sent. An operator decided so, or it is no longer true.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal, cast
 
@@ -28,9 +28,11 @@ from store.fields import read
 from store.operations.audit import Operator, record_act
 
 Channel = Literal["mail", "event", "answer"]
-State = Literal["due", "sent", "refused", "unknown", "held"]
+State = Literal["due", "sent", "refused", "unknown", "held", "discarded"]
 RELEASABLE = frozenset({"held", "unknown", "refused"})
 DISCARDABLE = RELEASABLE | {"due"}
+FOR_THE_SITE = " (the same for other recipients)"
+"""Ends the stored reply if the mail server refuses the whole site."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +81,9 @@ class LeasedMessage:
     """The sender of the received message that caused this one. Empty if no message did."""
     is_released: bool = False
     """Whether an operator decided that it is sent now."""
+    reply: str = field(default="", compare=False)
+    """Why it was not sent last time."""
+    due_at: datetime | None = field(default=None, compare=False)
 
     @property
     def facts(self) -> dict[str, JsonValue]:
@@ -128,6 +133,32 @@ async def lease(
         most=most,
         resting=json.dumps(list(resting)),
     )
+    return _leased(rows)
+
+
+async def lease_named(
+    tx: Transaction, names: Collection[str], *, now: datetime, leased_until: datetime, leased_by: str, most: int
+) -> list[LeasedMessage]:
+    """Reserve the due e-mails that have one of these names, oldest first."""
+    if not names:
+        return []
+    rows = await tx.rows(
+        "outbox.lease_named",
+        names=json.dumps(sorted(names)),
+        now=as_text(now),
+        leased_until=as_text(leased_until),
+        leased_by=leased_by,
+        most=most,
+    )
+    return _leased(rows)
+
+
+async def is_any_due(tx: Transaction, names: Collection[str], now: datetime) -> bool:
+    """Return whether an e-mail with one of these names is due."""
+    return await tx.row("outbox.due_named", names=json.dumps(sorted(names)), now=as_text(now)) is not None
+
+
+def _leased(rows: Sequence[Row]) -> list[LeasedMessage]:
     return [
         read(
             LeasedMessage,
@@ -135,6 +166,7 @@ async def lease(
             facts_json=row["facts"],
             sender=row["sender"] or "",
             is_released=row["reply"] == "released by an operator",
+            reply=row["reply"] or "",
         )
         for row in sorted(rows, key=lambda row: int(row["no"]))
     ]
@@ -187,6 +219,20 @@ async def settle_all(tx: Transaction, settled: Sequence[SendingOutcome], leased_
         for result in settled
     ]
     await tx.run("outbox.settle", ended=json.dumps(ended), leased_by=leased_by)
+
+
+async def acquit_all(tx: Transaction, outcomes: Sequence[SendingOutcome]) -> None:
+    """Take back the last attempt of e-mails, and make them due again. The mail server's refusal was not about them."""
+    for one in outcomes:
+        await tx.run("outbox.acquit", no=one.no, attempts=one.attempts, due_at=as_text(one.due_at), reply=one.reply)
+
+
+async def hurry(tx: Transaction, *, operator: Operator, why: str, now: datetime) -> int:
+    """Make all e-mails due now that wait for their next attempt. Return how many."""
+    number = await tx.run("outbox.hurry", now=as_text(now))
+    if number:
+        await record_act(tx, "outbox hurried", f"e-mails: {number}", operator=operator, why=why, now=now)
+    return number
 
 
 async def unknown(tx: Transaction, *, most: int) -> Sequence[Row]:

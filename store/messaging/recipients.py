@@ -1,20 +1,21 @@
 """Decide which e-mails may be sent now.
 
 An address that is marked gets no e-mail. No recipient gets more e-mails in an hour than the limit. E-mails over the limit are
-sent later, in their order. Urgent notices are always sent.
+sent later, in their order. Urgent notices are always sent, and before all others.
 """
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_moment, as_text
 from store.messaging import bounces, outbox
+from store.messaging.alert_order import untrue_alerts
 from store.messaging.outbox import LeasedMessage, SendingOutcome
 
 _HOUR = timedelta(hours=1)
@@ -39,16 +40,30 @@ class _Recent:
 
 
 async def lease_mails(
-    tx: Transaction, rules: RecipientRules, *, now: datetime, leased_until: datetime, leased_by: str, most: int
+    tx: Transaction,
+    rules: RecipientRules,
+    *,
+    now: datetime,
+    leased_until: datetime,
+    leased_by: str,
+    most: int,
+    first: Collection[str] = (),
 ) -> list[LeasedMessage]:
-    """Reserve the e-mails that are due and may be sent. The same transaction refuses or delays the others."""
+    """Reserve the e-mails that are due and may be sent. The same transaction refuses or delays the others.
+
+    Urgent notices, and those named in ``first``, are reserved before all others.
+    """
+    names = rules.urgent.union(first)
     for _ in range(_LEASES_MAX):
-        leased = await outbox.lease(tx, "mail", now=now, leased_until=leased_until, leased_by=leased_by, most=most)
-        kept_back = await _kept_back(tx, rules, leased, now)
+        leased = await outbox.lease_named(tx, names, now=now, leased_until=leased_until, leased_by=leased_by, most=most)
+        if room := most - len(leased):
+            leased += await outbox.lease(tx, "mail", now=now, leased_until=leased_until, leased_by=leased_by, most=room)
+        by_number = {one.no: one for one in await _kept_back(tx, rules, leased, now)}
+        by_number |= {one.no: one for one in await untrue_alerts(tx, leased, now)}
+        kept_back = list(by_number.values())
         await outbox.settle_all(tx, kept_back, leased_by, now)
-        numbers = {one.no for one in kept_back}
-        if len(numbers) < len(leased) or not leased:
-            return [one for one in leased if one.no not in numbers]
+        if len(kept_back) < len(leased) or not leased:
+            return sorted((one for one in leased if one.no not in by_number), key=lambda one: one.no)
     return []
 
 

@@ -12,17 +12,61 @@ UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :
 WHERE no IN (SELECT no FROM outbox WHERE channel = :channel AND state = 'due' AND due_at <= :now
              AND destination NOT IN (SELECT value FROM json_each(:resting)) ORDER BY due_at,
              CASE channel WHEN 'mail' THEN destination END, no LIMIT :most)
-RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, reply,
+RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply,
     (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
 
 -- name: lease postgres
+-- MATERIALIZED chooses the rows once. PostgreSQL may run a subquery again for each row, and then lease more than :most.
 UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
-WHERE no IN (SELECT no FROM outbox WHERE channel = :channel AND state = 'due' AND due_at <= :now
-             AND destination NOT IN (SELECT jsonb_array_elements_text(CAST(:resting AS jsonb))) ORDER BY due_at,
-             CASE channel WHEN 'mail' THEN destination END, no LIMIT :most
-             FOR UPDATE SKIP LOCKED)
-RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, reply,
+WHERE no IN (WITH chosen AS MATERIALIZED (
+    SELECT no FROM outbox WHERE channel = :channel AND state = 'due' AND due_at <= :now
+        AND destination NOT IN (SELECT jsonb_array_elements_text(CAST(:resting AS jsonb)))
+    ORDER BY due_at, CASE channel WHEN 'mail' THEN destination END, no LIMIT :most FOR UPDATE SKIP LOCKED
+) SELECT no FROM chosen)
+RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply,
     (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
+
+-- name: lease_named sqlite
+-- Reserves the due e-mails that have one of these names.
+UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
+WHERE no IN (SELECT no FROM outbox INDEXED BY outbox_due_by_name WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
+             AND name IN (SELECT value FROM json_each(:names)) ORDER BY due_at, no LIMIT :most)
+RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply,
+    (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
+
+-- name: lease_named postgres
+UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
+WHERE no IN (WITH chosen AS MATERIALIZED (
+    SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
+        AND name = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb))))
+    ORDER BY due_at, no LIMIT :most FOR UPDATE SKIP LOCKED
+) SELECT no FROM chosen)
+RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply,
+    (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
+
+-- name: due_named sqlite
+-- One due e-mail that has one of these names.
+SELECT no FROM outbox INDEXED BY outbox_due_by_name WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
+    AND name IN (SELECT value FROM json_each(:names)) LIMIT 1
+
+-- name: due_named postgres
+SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
+    AND name = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb)))) LIMIT 1
+
+-- name: acquit
+-- The e-mail was charged for a refusal that concerns the whole site. Changes 0 rows if something else happened to it since.
+UPDATE outbox SET state = 'due', attempts = :attempts, due_at = :due_at, reply = :reply, settled_at = NULL
+WHERE no = :no AND state IN ('due', 'refused') AND attempts = :attempts + 1
+
+-- name: hurry
+-- E-mails that wait for their next attempt are due now. Those that are planned for later have no reply.
+UPDATE outbox SET due_at = :now WHERE channel = 'mail' AND state = 'due' AND due_at > :now AND reply IS NOT NULL
+    AND reply NOT LIKE 'delayed:%'
+
+-- name: alerts_to
+-- The newest e-mails about one need to one operator on call.
+SELECT no, key, state FROM outbox WHERE name = 'administrators.need' AND destination = :destination AND key LIKE :pattern
+ORDER BY no DESC LIMIT 1000
 
 -- name: expire_leases
 -- A relay died. What it had only claimed is due again. What it had handed over may have been sent or not.

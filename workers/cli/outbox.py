@@ -7,11 +7,12 @@ from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
+from handlers.dates import counted
 from store.contract import Row, Store, Transaction, as_moment
 from store.messaging import outbox
 from store.operations.message_history import addressee
-from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, existing_store, site_settings
-from workers.cli.output import age, print_list
+from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, decision, existing_store, site_settings
+from workers.cli.output import age, print_json, print_list, say
 from workers.factory import now
 from workers.operator_actions import NEVER_SEND, SEND_AGAIN, Action, matching_outgoing
 
@@ -123,6 +124,21 @@ async def discard(
     return await _act(
         NEVER_SEND, numbers, words, filters, all_matching=all_matching, why=why, dry_run=dry_run, json=json
     )
+
+
+@app.command
+async def retry(*, why: Why, json: AsJson = False) -> None:
+    """Try now to send the e-mails that wait for their next attempt. A running relay begins within 30 seconds."""
+    settings = site_settings()
+    decided = decision(settings, why)
+    async with existing_store(settings) as store:
+        number = await store.write(
+            lambda tx: outbox.hurry(tx, operator=decided.operator, why=decided.why, now=decided.now())
+        )
+    if json:
+        print_json({"due_now": number})
+    else:
+        say(f"{counted(number, 'e-mail')} will be tried now." if number else "No e-mail waits for a later attempt.")
 
 
 async def _act(

@@ -30,6 +30,7 @@ class _Group:
     marks: dict[int, asyncio.Future[datetime | None]] = field(default_factory=dict)
     outcomes: list[SendingOutcome] = field(default_factory=list)
     released: list[int] = field(default_factory=list)
+    acquitted: list[SendingOutcome] = field(default_factory=list)
 
 
 class HandoverLog:
@@ -66,9 +67,13 @@ class HandoverLog:
         if leased_until is None or leased_until <= self._clock():
             raise LeaseLost("The lease of this mail has ended.")
 
-    def settle(self, outcome: SendingOutcome) -> None:
-        """Store the result of an e-mail with the next group. ``written`` waits for it."""
+    def settle(self, outcome: SendingOutcome, acquitted: Iterable[SendingOutcome] = ()) -> None:
+        """Store the result of an e-mail with the next group. ``written`` waits for it.
+
+        ``acquitted`` replace the results of earlier e-mails, which this result shows to be wrong.
+        """
         self._group.outcomes.append(outcome)
+        self._group.acquitted += acquitted
         self._held.discard(outcome.no)
         self._commit_soon()
 
@@ -118,6 +123,7 @@ class HandoverLog:
             if error is not None:  # keep the results; marks are requested again
                 self._group.outcomes[:0] = group.outcomes
                 self._group.released[:0] = group.released
+                self._group.acquitted[:0] = group.acquitted
             gathered = self._group
             if not gathered.marks and (error is not None or not (gathered.outcomes or gathered.released)):
                 return error
@@ -128,6 +134,7 @@ class HandoverLog:
 
         async def unit(tx: Transaction) -> set[int]:
             await outbox.settle_all(tx, group.outcomes, self._leased_by, now)
+            await outbox.acquit_all(tx, group.acquitted)
             await outbox.release_all(tx, group.released, self._leased_by)
             return await outbox.hand_over_all(tx, tuple(group.marks), self._leased_by, until)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -14,10 +14,11 @@ from typing import assert_never
 import structlog
 from pydantic import JsonValue
 
+from handlers.policy import Policy
 from messages import errors
 from messages.errors import Invalid, MailerMisconfigured, RecipientRefused, Transient, UnknownKind
 from notifier.catalogue import Template
-from notifier.render import Notice, Renderer
+from notifier.render import Mail, Notice, Renderer
 from notifier.transport import Accepted, Refused, Sent, ServerMisconfigured, Temporary, Transport, Unknown
 from store.contract import Store
 from store.messaging import outbox
@@ -25,34 +26,52 @@ from store.messaging.outbox import LeasedMessage, SendingOutcome, State
 from store.messaging.recipients import RecipientRules, lease_mails
 from workers.runtime.logs import places
 from workers.sending.handover_log import HandoverLog, LeaseLost
+from workers.sending.link_lives import has_expired_link
+from workers.sending.pace import Pace, jittered
+from workers.sending.refusals import Refusals
 
 log = structlog.get_logger("pmp.sending")
 
 _PAUSES_MINUTES = (1, 5, 15, 30, 60, 120, 240)  # RFC 5321 4.5.4.1: soon at least 30 minutes, for four to five days
-_LEASED_MAX = 400
+_LEASED_MAX, _LEASED_THROTTLED_MAX = 400, 100
 _IN_WORK_MAX = 32
-"""E-mails in work at once. The transport has fewer connections, so the next e-mail is already rendered."""
 _BATCH_SECONDS = 10.0
-"""Then the rest goes back to the outbox. So urgent e-mails come first, and a stopping process ends in time."""
+"""Then the rest goes back to the outbox, so that a stopping process ends in time."""
 _AWAY_MAX = 8
 """After so many e-mails in a row without a connection the rest is not tried. Each would wait for the same time-out."""
+_AWAITED = frozenset({"registration.email_verification", "administrators.test_message"})
+"""Somebody waits for these notices. They come first like urgent ones, but the limits for a recipient apply."""
+_LOOK_SECONDS = 0.05
+"""How often a relay that is sending looks for urgent e-mails."""
+_SLEEP_MAX_SECONDS = 1.0
+"""A longer rest is left to the caller, which asks again every second."""
 
 
 @dataclass(slots=True)
 class _Batch:
-    """The leased e-mails that are not in work yet. Notices that become one e-mail are together."""
+    """The leased e-mails that are not in work yet, the urgent ones first. Notices that become one e-mail are together."""
 
     waiting: deque[Sequence[LeasedMessage]]
     until_seconds: float
     away: int = 0
     is_misconfigured: bool = False
+    skipped: list[Sequence[LeasedMessage]] = field(default_factory=list)
+    one_ended: asyncio.Event = field(default_factory=asyncio.Event)
+    nothing_to_start: asyncio.Event = field(default_factory=asyncio.Event)
 
-    def next(self) -> Sequence[LeasedMessage] | None:
-        """Return the next e-mail. Return None if none is left, the time is over or the mail server does not work."""
+    def has_next(self) -> bool:
+        """Return False if no e-mail is left, the time is over or the mail server does not work."""
         late = asyncio.get_running_loop().time() >= self.until_seconds
-        if late or self.is_misconfigured or self.away >= _AWAY_MAX or not self.waiting:
-            return None
-        return self.waiting.popleft()
+        return bool(self.waiting) and not (late or self.is_misconfigured or self.away >= _AWAY_MAX)
+
+    def stop(self) -> None:
+        """Start no other e-mail."""
+        self.until_seconds = 0.0
+
+    def skip(self, names: Collection[str]) -> None:
+        """Leave out the next e-mails with these names."""
+        while self.waiting and self.waiting[0][0].name in names:
+            self.skipped.append(self.waiting.popleft())
 
     def note(self, sent: Sent) -> None:
         """Remember whether the mail server works."""
@@ -73,20 +92,33 @@ class MailSender:
     rules: RecipientRules = field(default_factory=RecipientRules)
     open_links: Callable[[Mapping[str, JsonValue]], dict[str, JsonValue]] = dict
     """Adds the secrets of links to the facts, in memory only (rule 38)."""
+    connections: int = 16
+    """The most e-mails in work at once. More would queue in the transport, ahead of an urgent one."""
+    policy: Policy = field(default_factory=Policy)
+    """Says how long links work."""
     handovers: HandoverLog = field(init=False)
+    _pace: Pace = field(init=False)
+    _refusals: Refusals = field(init=False, default_factory=Refusals)
+    _first: frozenset[str] = field(init=False)
 
     def __post_init__(self) -> None:
         lease = timedelta(seconds=self.lease_seconds)
         self.handovers = HandoverLog(self.store, self.leased_by, lease, self.clock)
+        self._pace = Pace(min(self.connections, _IN_WORK_MAX))
+        self._first = self.renderer.urgent | self.rules.urgent | _AWAITED
 
     async def run_once(self) -> int:
-        """Send the e-mails that are due. Return how many were leased.
+        """Send the e-mails that are due. Return how many were leased: none while the mail server wants us to wait.
 
         Raises:
             StoreAway: the leases end by themselves.
             MailerMisconfigured: login, TLS or sender address is wrong. No e-mail has lost an attempt.
         """
         await self.handovers.written()  # results that could not be stored last time, before their leases end
+        if (rest_seconds := self._pace.rest_seconds(self.clock())) > _SLEEP_MAX_SECONDS:
+            return 0
+        await asyncio.sleep(rest_seconds)
+        self._pace.rests_until = None
         now = self.clock()
         await self.store.write(lambda tx: outbox.expire_leases(tx, now))
         await self._resend_or_hold(now)
@@ -97,7 +129,8 @@ class MailSender:
                 now=now,
                 leased_until=now + timedelta(seconds=self.lease_seconds),
                 leased_by=self.leased_by,
-                most=_LEASED_MAX,
+                most=_LEASED_THROTTLED_MAX if self._pace.has_rested_lately(now) else _LEASED_MAX,
+                first=self._first,
             )
         )
         if leased:
@@ -107,12 +140,15 @@ class MailSender:
     async def _send_all(self, leased: Sequence[LeasedMessage]) -> None:
         """Send each e-mail or release it. Raise a failure after the other e-mails in work have ended."""
         self.handovers.hold(one.no for one in leased)
-        in_time = self._refuse_late(leased)
+        in_time = sorted(
+            self._refuse_late(self._discard_expired(leased)),
+            key=lambda one: (one.name not in self._first, one.due_at or one.created_at),
+        )
         batch = _Batch(deque(self._group_by_list(in_time)), asyncio.get_running_loop().time() + _BATCH_SECONDS)
         renewing = asyncio.create_task(self.handovers.renewing())
         try:
-            senders = (self._send_from(batch) for _ in range(min(_IN_WORK_MAX, len(batch.waiting))))
-            ended = await asyncio.gather(*senders, return_exceptions=True)
+            senders = (self._send_from(batch) for _ in range(min(self._pace.most, len(batch.waiting))))
+            ended = await asyncio.gather(*senders, self._yield_to_urgent(batch), return_exceptions=True)
         except asyncio.CancelledError:
             with suppress(Transient):
                 await self._end(renewing, batch)
@@ -128,8 +164,31 @@ class MailSender:
 
     async def _end(self, renewing: asyncio.Task[None], batch: _Batch) -> None:
         renewing.cancel()
-        self.handovers.release(one.no for notices in batch.waiting for one in notices)
+        self.handovers.release(one.no for notices in (*batch.skipped, *batch.waiting) for one in notices)
         await self.handovers.written()
+
+    async def _yield_to_urgent(self, batch: _Batch) -> None:
+        """Stop the batch when an urgent e-mail is due. The next batch begins with it."""
+        while batch.has_next():
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_LOOK_SECONDS):
+                    await batch.nothing_to_start.wait()
+                    return
+            if batch.has_next() and batch.waiting[0][0].name not in self._first:
+                with suppress(Transient):  # the next mark finds it out, too
+                    if await self.store.read(lambda tx: outbox.is_any_due(tx, self._first, self.clock())):
+                        batch.stop()
+
+    def _discard_expired(self, leased: Sequence[LeasedMessage]) -> Sequence[LeasedMessage]:
+        """Discard e-mails whose link no longer works, even if an operator released them. Return the others."""
+        now, others = self.clock(), []
+        for one in leased:
+            if has_expired_link(one, self.policy, now):
+                why = "not sent: its link has expired"
+                self.handovers.settle(SendingOutcome(one.no, "discarded", one.attempts, now, why))
+            else:
+                others.append(one)
+        return others
 
     def _refuse_late(self, leased: Sequence[LeasedMessage]) -> Sequence[LeasedMessage]:
         """Refuse e-mails that are not worth sending any more, unless an operator released them. Return the others."""
@@ -155,12 +214,19 @@ class MailSender:
         return found.values()
 
     async def _send_from(self, batch: _Batch) -> None:
-        while (notices := batch.next()) is not None:
+        while batch.has_next():
+            if self._pace.is_full:
+                batch.one_ended.clear()
+                await batch.one_ended.wait()
+                continue
             try:
-                await self._send(notices, batch)
+                await self._send(batch.waiting.popleft(), batch)
             except Transient:
-                batch.until_seconds = 0.0  # the store is away: start no other e-mail
+                batch.stop()  # the store is away
                 raise
+            finally:
+                batch.one_ended.set()
+        batch.nothing_to_start.set()
 
     async def _resend_or_hold(self, now: datetime) -> None:
         """Send e-mails with an unknown result again with the same Message-ID, or hold them. Their template decides."""
@@ -188,7 +254,7 @@ class MailSender:
                 self._not_rendered(notices[0], error)
             return
         try:
-            sent = await self.transport.send(mail, partial(self._mark, notices))
+            sent = await self._carry(mail, notices)
         except (LeaseLost, Transient) as error:
             self.handovers.release([one.no for one in notices])
             if isinstance(error, Transient):
@@ -198,9 +264,14 @@ class MailSender:
                 self._gave_up(one, "unknown", error)
         else:
             # No ``await`` in between: the result must be stored with the connection's next mark, or before it.
-            for one in notices:
-                self.handovers.settle(self._settled(one, sent))
-            batch.note(sent)
+            self._note(notices, sent, batch)
+
+    async def _carry(self, mail: Mail, notices: Sequence[LeasedMessage]) -> Sent:
+        self._pace.in_work += 1
+        try:
+            return await self.transport.send(mail, partial(self._mark, notices))
+        finally:
+            self._pace.in_work -= 1
 
     async def _mark(self, notices: Sequence[LeasedMessage]) -> None:
         marks = [self.handovers.mark(one.no) for one in notices]
@@ -228,7 +299,44 @@ class MailSender:
             planned_at=leased.created_at,
         )
 
-    def _settled(self, leased: LeasedMessage, sent: Sent) -> SendingOutcome:
+    def _note(self, notices: Sequence[LeasedMessage], sent: Sent, batch: _Batch) -> None:
+        """Store the result of an e-mail, and learn from it what the mail server takes."""
+        batch.note(sent)
+        if isinstance(sent, Accepted):
+            self._pace.accepted()
+            self._refusals.accepted(notices)
+        elif isinstance(sent, Temporary) and sent.code is None:
+            self._pace.turned_away(self.clock())
+        elif isinstance(sent, Temporary | Refused) and (about_site := self._refusals.judge(notices, sent)):
+            acquitted = [self._spared(one, sent, one.no) for one in about_site.charged]
+            for one in notices:
+                self.handovers.settle(self._spared(one, sent, notices[0].no), acquitted)
+            self._slow_down(notices[0], batch)
+            return
+        for one in notices:
+            self.handovers.settle(self._settled(one, sent, notices[0].no))
+
+    def _slow_down(self, turned_away: LeasedMessage, batch: _Batch) -> None:
+        self._pace.turned_away(self.clock())
+        if self._pace.in_work:
+            return
+        self._pace.rest(self.clock())
+        if turned_away.name in self._first:  # it is tried first each time, so another must show whether it is at fault
+            batch.skip(self._first)
+        else:
+            batch.stop()
+
+    def _spared(self, leased: LeasedMessage, sent: Temporary | Refused, jitter: int) -> SendingOutcome:
+        """Return the result of an e-mail that met a refusal of the whole site. This does not count as an attempt."""
+        if isinstance(sent, Refused):
+            pause, reply = timedelta(minutes=1), f"{sent.code} {sent.reply}{outbox.FOR_THE_SITE}"
+        else:
+            pause, reply = timedelta(seconds=0 if leased.name in self._first else 1), f"{sent.code} {sent.reply}"
+        due_at = self.clock() + jittered(pause, jitter)
+        return SendingOutcome(leased.no, "due", leased.attempts, due_at, leased.reply if leased.is_released else reply)
+
+    def _settled(self, leased: LeasedMessage, sent: Sent, jitter: int) -> SendingOutcome:
+        """Return the result of a notice. Those with the same ``jitter`` are due again together."""
         now, attempts = self.clock(), leased.attempts + 1
         match sent:
             case Accepted(reply):
@@ -239,13 +347,17 @@ class MailSender:
                 return SendingOutcome(leased.no, "unknown", leased.attempts, now, why)
             case ServerMisconfigured(why):
                 return SendingOutcome(
-                    leased.no, "due", leased.attempts, now + timedelta(minutes=1), f"misconfigured: {why}"
+                    leased.no,
+                    "due",
+                    leased.attempts,
+                    now + jittered(timedelta(minutes=1), jitter),
+                    f"misconfigured: {why}",
                 )
             case Temporary(code, reply):
                 if code is None:  # the server is away: this does not count as an attempt
-                    return self._later(leased, leased.attempts, reply, now, timedelta(seconds=10))
+                    return self._later(leased, leased.attempts, reply, now, jittered(timedelta(seconds=10), jitter))
                 pause = timedelta(minutes=_PAUSES_MINUTES[min(attempts, len(_PAUSES_MINUTES)) - 1])
-                return self._later(leased, attempts, f"{code} {reply}", now, pause)
+                return self._later(leased, attempts, f"{code} {reply}", now, jittered(pause, jitter))
             case _:
                 assert_never(sent)
 

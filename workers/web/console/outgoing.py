@@ -55,6 +55,7 @@ async def outgoing_page(visit: Visit) -> Response:
         due=[_due(one, status.seen_at) for one in status.outbox if one.state == "due"], sent=shown.counted(sent, "e-mail"),
         reply=shown.words(status.last_reply) if due and status.last_reply else None,
         groups=[_group(row, name, state) for row in counts] if len(counts) > 1 else (), is_filtered=bool(name or state),
+        can_hurry=any(row["channel"] == "mail" for row in due) and bool(status.last_reply),
         held=[_row(visit, row) for row in held], others=[_row(visit, row) for row in due],
     )  # fmt: skip
 
@@ -89,7 +90,9 @@ def _row(visit: Visit, row: Row) -> Mapping[str, object]:
 
 
 async def decide(visit: Visit) -> Response:
-    """Send the chosen messages again, or never."""
+    """Send the chosen messages again, or never. Or try the waiting e-mails now."""
+    if visit.field("do") == "now":
+        return await _try_now(visit)
     numbers, decision = visit.numbers("listed" if visit.field("all") else "no"), visit.decision()
     action = {"again": SEND_AGAIN, "never": NEVER_SEND}.get(visit.field("do"))
     if not numbers or action is None:
@@ -99,3 +102,14 @@ async def decide(visit: Visit) -> Response:
     done = [no async for no, was_possible in action.perform(visit.site.store, numbers, decision) if was_possible]
     messages = shown.counted(len(done), "message")
     return visit.go("/outgoing", f"{messages} will {'be sent again' if action is SEND_AGAIN else 'never be sent'}.")
+
+
+async def _try_now(visit: Visit) -> Response:
+    decision = visit.decision()
+    if decision is None:
+        return visit.refuse("/outgoing")
+    number = await visit.site.store.write(
+        lambda tx: outbox.hurry(tx, operator=decision.operator, why=decision.why, now=decision.now())
+    )
+    said = f"{shown.counted(number, 'e-mail')} will be tried now." if number else "No e-mail waits for a later attempt."
+    return visit.go("/outgoing", said)

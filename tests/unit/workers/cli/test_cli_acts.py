@@ -63,6 +63,16 @@ def test_a_rate_that_is_none_is_2(store: Path, pmp: Pmp, rate: str) -> None:
     assert rows(store, "SELECT state FROM dead_letters WHERE no = 1") == [("open",)]
 
 
+def test_retry_ends_the_pause_between_attempts(store: Path, pmp: Pmp) -> None:
+    change(
+        store,
+        "UPDATE outbox SET state = 'due', reply = '451 Later', due_at = '2999-01-01T00:00:00.000000Z' WHERE no = 1",
+    )
+    assert pmp("outbox", "retry", "--why", "it works again")[:2] == (0, "1 e-mail will be tried now.\n")
+    assert json.loads(pmp("outbox", "retry", "--why", "once more", "--json")[1]) == {"due_now": 0}
+    assert rows(store, "SELECT act, why FROM operator_acts ORDER BY no")[-1] == ("outbox hurried", "it works again")
+
+
 @pytest.mark.parametrize("state", ["held", "unknown", "refused"])
 def test_release_sends_again(store: Path, pmp: Pmp, state: str) -> None:
     """What did not arrive is due again as if it were new, and who let it is written down with the reason."""

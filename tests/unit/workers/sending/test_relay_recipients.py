@@ -35,9 +35,10 @@ async def _relay(path: Path, carrier: Carrier, now: datetime = NOW) -> tuple[Sql
 
 
 def test_the_list_of_urgent_notices() -> None:
-    """Critical tickets, misconduct reports, and what is valid for minutes only (rules 22, 25, 36, 37, 74)."""
+    """Alerts, critical tickets, misconduct reports, and what is valid for minutes only (rules 22, 25, 36, 37, 74)."""
     assert example_renderer().urgent == {
         "ticket.critical", "conduct.reported", "account.password_reset", "account.email_change_confirm", "account.locked",
+        "administrators.need",
     }  # fmt: skip
 
 

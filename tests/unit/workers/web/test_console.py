@@ -237,6 +237,15 @@ def test_a_page_refuses_plain_text() -> None:
         shown.finalize(SECRET)
 
 
+async def test_an_operator_tries_waiting_emails_now(desk):
+    await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
+    await desk.sign_in()
+    assert "Try now" in (await desk.browser.get("/outgoing")).text
+    assert "Give a reason" in await desk.said("/outgoing", {"do": "now"})
+    assert "e-mails will be tried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
+    assert "No e-mail waits" in await desk.said("/outgoing", {"do": "now", "why": "Once more."})
+
+
 async def test_an_operator_decides_about_one_kind_of_email_at_once(desk: Desk) -> None:
     """The page shows only this kind. The others stay as they are."""
     await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
