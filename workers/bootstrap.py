@@ -27,6 +27,7 @@ from store.operations import audit
 from workers.broker.connection import kind_of, refuse_wrong_login, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.doctor import Examination, examine, refuse_to_start
+from workers.broker.intake import CHECK_SECONDS, IntakeCheck
 from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, plan, queues_of
 from workers.consuming.attempt import Attempt, Dead
 from workers.consuming.deferred import DeferredProcessor
@@ -37,7 +38,7 @@ from workers.consuming.queue_consumer import ConsumerSettings, Handle, QueueCons
 from workers.factory import management_of, now, open_store, programme_of, renderer_of, transport_of, use_patient_secret
 from workers.runtime.heartbeat import BEAT_SECONDS, Heartbeat
 from workers.runtime.process import Watchdog, migrated
-from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped
+from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped, wait_for_any
 from workers.runtime.systemd import notify, show_life
 from workers.scheduling.nightly_proof import NightlyProof
 from workers.scheduling.projection import TreatmentsProjection
@@ -95,6 +96,8 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         await pauses.run_once()
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
         tasks.append(asyncio.create_task(serve("pauses", pauses.run_once, wake_signal=None, poll_seconds=LOOK_SECONDS)))
+        if "worker" in roles:
+            tasks.append(asyncio.create_task(_check_intake(settings, failures, serve, stopping)))
         if renderer is not None:
             tasks += await _relay_tasks(settings, processor, renderer, watchdog, serve, stack, pauses)
         if "scheduler" in roles:
@@ -193,6 +196,15 @@ async def _worker_consumers(settings: Settings, processor: Processor, watchdog: 
         raise Misconfigured("Nobody may send messages. Set PMP_PUBLISHERS to the broker users and their kinds.")
     await refuse_bad_topology(settings)
     return consumers_of(settings, processor, watchdog)
+
+
+async def _check_intake(settings: Settings, failures: Failures, serve: _Serve, stopping: asyncio.Event) -> None:
+    await wait_for_any(stopping, seconds=CHECK_SECONDS)  # the start has just examined the broker
+    check = IntakeCheck(settings.amqp_url.get_secret_value(), management_of(settings), failures)
+    try:
+        await serve("intake", check.run_once, wake_signal=None, poll_seconds=CHECK_SECONDS)
+    finally:
+        await check.close()
 
 
 def _scheduler_tasks(
