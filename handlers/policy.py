@@ -189,6 +189,9 @@ class Policy(BaseModel):
         le=36_600,
         description="Days in which the inbox recognizes a repeated message. Then only its sender and time are kept (rule 50).",
     )
+    report_years: int = Field(
+        6, ge=6, le=100, description="Years for which the stored copy of a history report is kept (rule 112)."
+    )
     refused_days: int = Field(30, ge=1, le=90, description="Days for which a refused message is kept for operators.")
     outbox_days: int = Field(
         90, ge=14, le=36_600, description="Days for which the texts of e-mails, events and answers are kept."

@@ -88,7 +88,8 @@ class HistoryRequested(Message):
     refusals = codes(
         "account_not_active", "field_missing", "no_active_case", "no_name", "no_queries", "no_reply_to",
         "not_a_birth_date", "not_a_delegate", "not_answered", "not_linked", "not_valid", "period_not_possible",
-        "request_exists", "supervisor_missing", "too_many", "too_many_fills", "too_old", "training_missing",
+        "report_erased", "report_key_missing", "request_exists", "supervisor_missing", "too_many", "too_many_fills",
+        "too_old", "training_missing",
     )  # fmt: skip
     events = publishes("conduct.reported")
 
@@ -170,8 +171,8 @@ class HistoryActivityRequested(Message):
     acted_by = person(requester="account_holders")
     refusals = codes(
         "account_not_active", "field_missing", "no_numbers", "no_queries", "no_reply_to", "not_answered", "not_valid",
-        "number_of_another", "own_fills_only", "period_not_possible", "request_exists", "supervisor_missing",
-        "too_many", "too_old",
+        "number_of_another", "own_fills_only", "period_not_possible", "report_erased", "report_key_missing",
+        "request_exists", "supervisor_missing", "too_many", "too_old",
     )  # fmt: skip
     events = publishes("conduct.reported")
 
@@ -198,8 +199,8 @@ class HistoryCopyRequested(Message):
     acted_by = person(requester="account_holders")
     refusals = codes(
         "account_not_active", "no_name", "no_queries", "no_reply_to", "not_a_birth_date", "not_an_administrator",
-        "not_answered", "not_valid", "period_not_possible", "request_exists", "supervisor_missing", "too_many",
-        "too_many_fills", "too_old",
+        "not_answered", "not_valid", "period_not_possible", "report_erased", "report_key_missing", "request_exists",
+        "supervisor_missing", "too_many", "too_many_fills", "too_old",
     )  # fmt: skip
     events = publishes("conduct.reported")
 
@@ -221,7 +222,8 @@ class HistoryReportReopened(Message):
     acted_by = person(requester="account_holders")
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_answered", "not_linked",
-        "not_valid", "report_unknown", "request_unknown", "supervisor_missing", "training_missing",
+        "not_valid", "report_erased", "report_key_missing", "report_unknown", "request_unknown", "supervisor_missing",
+        "training_missing",
     )  # fmt: skip
 
     request_id: Reference

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -14,11 +14,11 @@ from handlers.context import HandlerContext
 from handlers.history.copies import copy_of, open_copy
 from handlers.history.sealing import read_public_key, seal
 from handlers.outcomes import Done, Refuse
-from messages.errors import Invalid
+from messages.errors import Invalid, Misconfigured
 from messages.history import AnswerKey
 from messages.history_report import AnswerOutcome, HistoryAnswer
 from store.history import requests
-from store.history.requests import Request
+from store.history.requests import Copy, Request
 
 
 @lru_cache(maxsize=256)  # a key is read when it is checked, and again for the answer
@@ -55,18 +55,37 @@ async def answer_again(
     copies = await requests.copies(context.tx, request.request_id)
     if not copies:
         raise Refuse("not_answered", "This request has no answer yet.", field="request_id")
-    for copy in copies:
-        written = open_copy(copy, context.programme.report_keys)
-        report = json.loads(written).get("report")
-        if report and report_id in (None, report["report_id"]):
-            break
-    else:
-        if report_id is not None:
-            raise Refuse("report_unknown", "This request has no report of this id.", field="report_id")
+    written = _chosen(copies, context.programme.report_keys, report_id)
     if not is_unchanged:
         told = json.loads(written) | {"message_id": context.envelope.own_id}
         written = json.dumps(told, ensure_ascii=False, separators=(",", ":"))
     return await _keep(context, request.request_id, written, request.record)
+
+
+def _chosen(copies: Sequence[Copy], keys: Mapping[str, bytes], report_id: str | None) -> str:
+    """Return the wanted answer. A copy that cannot be opened may be that one, so no other takes its place."""
+    written, closed = "", None
+    for copy in copies:
+        try:
+            written = open_copy(copy, keys)
+        except Misconfigured:
+            closed = _why_closed(copy)
+            if report_id is None:
+                raise closed from None
+            continue
+        report = json.loads(written).get("report")
+        if report and report_id in (None, report["report_id"]):
+            return written
+    if report_id is not None:
+        raise closed or Refuse("report_unknown", "This request has no report of this id.", field="report_id")
+    return written
+
+
+def _why_closed(copy: Copy) -> Refuse:
+    if not copy.key_id:
+        return Refuse("report_erased", "The stored answer was erased after its retention period.", field="request_id")
+    text = f"The stored answer needs the key {copy.key_id}, which is missing or does not open it. Ask the operator."
+    return Refuse("report_key_missing", text, field="request_id")
 
 
 async def _keep(context: HandlerContext[Any], request_id: str, written: str, record: str) -> Done:

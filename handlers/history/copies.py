@@ -25,7 +25,7 @@ def copy_of(answer: str, request_id: str, keys: Mapping[str, bytes], *, now: dat
     """
     key_id, key = next(iter(keys.items()), ("", b""))
     if not key:
-        raise Misconfigured("No key for stored reports is set (PMP_REPORT_KEYS). `pmp keys new` makes one.")
+        raise Misconfigured("No key for stored reports is set (PMP_REPORT_KEYS). `pmp keys new --reports` makes one.")
     nonce = secrets.token_bytes(_NONCE_BYTES)
     box = AESGCM(key).encrypt(nonce, gzip.compress(answer.encode(), compresslevel=4, mtime=0), request_id.encode())
     return Copy(request_id, now, key_id, nonce + box, hashlib.sha256(answer.encode()).hexdigest())

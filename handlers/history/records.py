@@ -50,9 +50,10 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
         supervisor = request.on_behalf_of if message.requester == request.requester_id else ""
         actor, sees = await reader_of(context, message.requester, supervisor or None)
         await check_case(context, actor, sees, request.case_number)
+    outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)  # it may refuse
     released = await releases.patients(context.tx, request.request_id)
     await note_release(context, request, released, message.requester, role.name, message.reason)
-    return await answer_again(context, request, is_unchanged=True, report_id=message.report_id)
+    return outcome
 
 
 async def _role_of(

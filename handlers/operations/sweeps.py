@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from datetime import datetime, time, timedelta
+from math import ceil
 
 from pydantic import JsonValue
 
@@ -62,11 +63,17 @@ async def _sealings(context: Context) -> int:
     return await sealings.forget(context.tx, _midnight(context, context.policy.inbox_days), page=_PAGE)
 
 
+async def _reports(context: Context) -> int:
+    """Erase stored history reports after their retention period (rule 112)."""
+    days = ceil(context.policy.report_years * 365.25)
+    return await retention.erase_reports(context.tx, _midnight(context, days), page=_PAGE)
+
+
 def _midnight(context: Context, days_ago: int) -> datetime:
     return context.policy.day_begins(context.today - timedelta(days=days_ago))
 
 
-RETENTION = ChoreSweep("retention", time(3, 30), (_sent, _refused, _messages, _sealings))
+RETENTION = ChoreSweep("retention", time(3, 30), (_sent, _refused, _messages, _sealings, _reports))
 
 
 # What needs a person at once is e-mailed to the operators on call: once when it begins, and once when it is over. The relay

@@ -1,4 +1,4 @@
-"""Delete old data of the message system (rules 50, 60 and 62).
+"""Delete old data of the message system, and erase old stored reports (rules 50, 60, 62 and 112).
 
 All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this for every statement.
 """
@@ -59,6 +59,11 @@ async def forget_sent(tx: Transaction, before: datetime, *, page: int) -> int:
 async def forget_refused(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete the next old messages that were refused. Return how many."""
     return await tx.run("retention.forget_refused", before=as_text(before), most=page)
+
+
+async def erase_reports(tx: Transaction, before: datetime, *, page: int) -> int:
+    """Erase the content of the next old stored reports. Return how many. Their time and SHA-256 stay."""
+    return await tx.run("retention.erase_reports", before=as_text(before), nothing=b"", most=page)
 
 
 async def tallied(tx: Transaction) -> dict[str, int]:

@@ -46,3 +46,8 @@ UPDATE outbox SET facts = '{}' WHERE no > :after AND no <= :upto AND state = 'se
 -- Deletes messages that were refused. Their answers still have the reason.
 DELETE FROM dead_letters WHERE no IN (
     SELECT no FROM dead_letters WHERE state = 'refused' AND died_at < :before ORDER BY died_at LIMIT :most)
+
+-- name: erase_reports
+-- Erases the content of old stored reports. The row stays, because the audit trail names it.
+UPDATE history_copies SET key_id = '', content = :nothing WHERE no IN (
+    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before LIMIT :most)

@@ -59,6 +59,7 @@ def test_the_guide_leads_to_a_first_history(rabbitmq, amqp_url, tmp_path):
         "/var/lib/pmp": str(data),
         "@AUDIT_KEY@": secrets.token_hex(16),
         "@SEALING_KEY@": SEALING_KEY,
+        "@REPORT_KEY@": SEALING_KEY,
     }
     copy_with(ROOT / "deploy" / "pmp.toml", tmp_path / "site.toml", settings)
     places = {

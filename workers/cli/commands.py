@@ -48,7 +48,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "topology": ("broker:topology_app", "Show the queues, exchanges and policies of RabbitMQ, or create them."),
         "publishers": ("broker:publishers_app", "Show who may send which messages."),
         "settings": ("site:settings", "List every setting with its value and meaning."),
-        "keys": ("site:app", "Create, list and replace the keys that protect passwords from the portal."),
+        "keys": ("site:app", "Create, list and retire the keys that protect passwords and stored reports."),
         "roles": ("site:roles", "List the roles of users: what they need, and what they may do."),
         "demo": ("checkout:demo", "In a checkout: the same as `make demo`."),
         "simulate": ("checkout:simulate", "In a checkout: the same as `make simulate`."),

@@ -13,6 +13,7 @@ from store.operations import audit, overview, proofs
 from store.operations.audit import Head, Verified
 from store.operations.proofs import Proof
 from store.sqlite import SqliteStore
+from workers import key_uses
 from workers.cli.app import (
     AT_FAULT,
     GOOD,
@@ -38,7 +39,8 @@ async def prove(*, json: AsJson = False) -> int:
     """Prove that every message is in exactly one place, with its effects, and that the audit trail is intact.
 
     This does the work of `pmp reconcile` and `pmp audit verify`. It also checks that the trail still has the end that the last
-    proof saw. The result is stored, and `pmp status` shows it. The scheduler does this every night.
+    proof saw, that no needed key is missing, and that every stored report opens.
+    The result is stored, and `pmp status` shows it. The scheduler does this every night.
 
     Exit code 1: something is wrong.
     """
@@ -55,22 +57,26 @@ async def prove(*, json: AsJson = False) -> int:
             found = await store.read(lambda tx: overview.reconcile(tx, keys))
         with progress_bar("Checking the audit trail", quiet=json):
             trail, heads = await store.read(verify)
+        with progress_bar("Checking the keys", quiet=json):
+            key_faults = await store.read(lambda tx: key_uses.faults(tx, settings, now()))
         queues, error = await queues_of(settings)
         if any(queue.hidden for queue in queues):  # a dead letter may be on its way
             await asyncio.sleep(_DEAD_LETTERS_MOVE_SECONDS)
             queues, error = await queues_of(settings)
         hidden = sum(queue.hidden or 0 for queue in queues)
         faults = sum(one.count for one in found.offences) or int(not found.sums_agree)
-        proof = Proof(now(), faults + hidden + len(trail.breaks), heads)
+        proof = Proof(now(), faults + hidden + len(trail.breaks) + len(key_faults), heads)
         await store.write(lambda tx: proofs.record(tx, proof))
     if json:
         print_json(
             {"clean": not proof.faults, "faults": proof.faults, "messages": found.taken, "offences": found.offences}
-            | {"hidden": hidden, "audit_entries": trail.rows, "audit_breaks": trail.breaks}
+            | {"hidden": hidden, "audit_entries": trail.rows, "audit_breaks": trail.breaks, "key_faults": key_faults}
         )
     else:
         show_reconciliation(found, queues, is_clean=found.is_clean and not hidden)
         _show_trail(trail)
+        for sentence in key_faults:
+            say_folded(f"WRONG: {sentence}")
         say(f"NOT PROVED: {counted(proof.faults, 'fault')}." if proof.faults else "Proved: nothing is wrong.")
     if proof.faults:
         return AT_FAULT

@@ -5,20 +5,24 @@ from __future__ import annotations
 import base64
 import json as jsonlib
 import re
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
+from dataclasses import asdict
 from itertools import chain, count
 from typing import Annotated
 
 from cyclopts import App, Parameter
+from pydantic import SecretStr
 
 from handlers import roles as site_roles
 from handlers.roles import Role
 from handlers.secrets import Vault, new_private_key
-from messages.errors import Misconfigured
-from workers.cli.app import AsJson, WrongUse, own_settings, site_settings, warn
+from messages.errors import Misconfigured, PmpError
+from workers import key_uses
+from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, existing_store, own_settings, site_settings, warn
 from workers.cli.output import hint, print_json, print_list, say
 from workers.factory import now
 from workers.local.site_file import running_site
+from workers.settings import Settings
 from workers.settings.descriptions import described
 
 
@@ -33,22 +37,22 @@ def settings(*, json: AsJson = False) -> None:
     warn(running_site(found))
 
 
-app = App(name="keys", help="Create, list and replace the keys that protect passwords on their way from the portal.")
+app = App(name="keys", help="Create, list and retire the keys that protect passwords and stored reports.")
 
 
 @app.command
 def new(
     *,
     key_id: Annotated[str, Parameter(help="The id of the key. Default: today's date.")] = "",
+    reports: Annotated[bool, Parameter(help="Create a key for stored reports instead of a sealing key.")] = False,
     json: AsJson = False,
 ) -> None:
     """Create a key and print the setting for it, with the older keys. The key is not stored anywhere."""
+    if reports:
+        _new_report_key(key_id, json=json)
+        return
     older = site_settings().sealing_keys
-    if key_id and not re.fullmatch("[A-Za-z0-9_-]{1,64}", key_id):
-        raise WrongUse("--key-id allows letters, digits, - and _.")
-    if key_id in older:
-        raise WrongUse(f"There is already a key {key_id}.")
-    key_id = key_id or _free_id(f"k{now():%Y%m%d}", older)
+    key_id = _new_id(key_id, "k", older)
     private = new_private_key()
     secret = base64.b64encode(private).decode()
     public = _public({key_id: private})[key_id]
@@ -60,27 +64,107 @@ def new(
     hint(f"For portals: {key_id} {public}")
     if older:
         hint("Set this for every worker first. Then give the new public key to the portals.")
-        hint(f"Keep the older keys ({', '.join(older)}) as long as messages or dead letters of their time are open.")
+        hint(f"Keep the older keys ({', '.join(older)}) until `pmp keys retire` allows you to remove them.")
+
+
+def _new_report_key(key_id: str, *, json: bool) -> None:
+    older = _texts(site_settings().report_keys)
+    key_id = _new_id(key_id, "r", older)
+    if key_id.startswith(key_uses.DERIVED):
+        raise WrongUse(f"Ids that begin with {key_uses.DERIVED} belong to the report keys of sealing keys.")
+    if json:
+        print_json({"key_id": key_id, "private_key": _random_key()})
+        return
+    say(f"{key_uses.REPORT}={jsonlib.dumps({key_id: _random_key()} | older)}")
+    hint("Set this on every machine, and keep a copy in a safe place. Stored reports still need the older keys.")
+
+
+def _new_id(wanted: str, letter: str, taken: Container[str]) -> str:
+    if wanted and not re.fullmatch("[A-Za-z0-9_-]{1,64}", wanted):
+        raise WrongUse("--key-id allows letters, digits, - and _.")
+    if wanted in taken:
+        raise WrongUse(f"There is already a key {wanted}.")
+    return wanted or _free_id(f"{letter}{now():%Y%m%d}", taken)
+
+
+def _random_key() -> str:
+    return base64.b64encode(new_private_key()).decode()
+
+
+def _texts(keys: Mapping[str, SecretStr]) -> dict[str, str]:
+    return {key_id: key.get_secret_value() for key_id, key in keys.items()}
 
 
 @app.command(name="list")
-def list_(*, json: AsJson = False) -> None:
-    """List the keys that are set. Portals use the first one. The others only open older messages."""
-    public = _public(site_settings().private_keys())
+async def list_(
+    *,
+    all_: Annotated[bool, Parameter(name="--all", help="With --json: also report, audit and missing keys.")] = False,
+    json: AsJson = False,
+) -> None:
+    """List the keys, and what in the database still needs each. The first key of a setting is used for new data."""
+    site = site_settings()
+    try:
+        found = await _uses(site)
+    except PmpError as error:
+        found = key_uses.configured(site)
+        hint(f"What needs the keys is unknown. {error}")
+    public = _public(site.private_keys())
+    sealing = [one for one in found if one.setting == key_uses.SEALING and one.is_set]
+    if json:
+        rows = [
+            asdict(one) | {"public_key": public[one.key_id], "seals": one is sealing[0]}
+            if one in sealing
+            else asdict(one)
+            for one in (found if all_ else sealing)
+        ]
+        print_json(rows)
+        return
     print_list(
-        "Sealing keys",
-        [
-            {"key_id": key_id, "public_key": key, "seals": not place}
-            for place, (key_id, key) in enumerate(public.items())
-        ],
+        "Keys",
+        found,
         {
-            "key": "key_id",
-            "public key": "public_key",
-            "use": lambda key: "for new messages" if key["seals"] else "only for older messages",
+            "setting": "setting",
+            "key": lambda one: one.key_id if one.is_set else f"{one.key_id} (MISSING)",
+            "needed by": "needs",
         },
-        json=json,
+        json=False,
         empty="none. `pmp keys new` creates one. `pmp up` creates its own in .local/sealing-key.",
     )
+    for key_id, key in public.items():
+        say(f"Public key of {key_id}, {'for new' if key_id == sealing[0].key_id else 'only for older'} messages: {key}")
+
+
+@app.command
+async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")], /) -> int:
+    """Print the settings without an old sealing key. Stored reports that need it get a report key instead. Nothing is changed.
+
+    Wait until portals have used the newer key for 7 days: this command does not see RabbitMQ's queues and journal.
+
+    Exit code 1: dead letters, waiting messages or unsent e-mails still need the key.
+    """
+    site = site_settings()
+    sealing, reports = _texts(site.sealing_keys), _texts(site.report_keys)
+    if key_id not in list(sealing)[1:]:
+        raise WrongUse(f"{key_id} is not one of the older keys in {key_uses.SEALING}. `pmp keys list` shows them.")
+    use = next(one for one in await _uses(site) if (one.setting, one.key_id) == (key_uses.SEALING, key_id))
+    needed_by = set(use.needed_by or ())
+    if needed_by - {key_uses.REPORTS}:
+        hint(f"The key {key_id} is still needed by {use.needs}. Finish or discard the messages and e-mails first.")
+        return AT_FAULT
+    if needed_by:
+        derived = key_uses.DERIVED + key_id
+        reports = reports or {f"r{now():%Y%m%d}": _random_key()}  # new reports must not use the old key
+        reports[derived] = base64.b64encode(site.keys_of_reports()[derived]).decode()
+        say(f"{key_uses.REPORT}={jsonlib.dumps(reports)}")
+    del sealing[key_id]
+    say(f"{key_uses.SEALING}={jsonlib.dumps(sealing)}")
+    hint("Set all of this on every machine, restart, and run `pmp prove`. Keep a copy of the old key for your backups.")
+    return GOOD
+
+
+async def _uses(site: Settings) -> list[key_uses.KeyUse]:
+    async with existing_store(site) as store:
+        return await store.read(lambda tx: key_uses.uses(tx, site))
 
 
 @app.command

@@ -41,7 +41,9 @@ def test_compose_sets_only_real_settings(monkeypatch: pytest.MonkeyPatch) -> Non
 def test_the_example_settings_are_accepted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """After the installer has put the keys in."""
     text = (ROOT / "deploy" / "pmp.toml").read_text()
-    (tmp_path / "site.toml").write_text(text.replace("@SEALING_KEY@", SEALING_KEY).replace("@AUDIT_KEY@", SEALING_KEY))
+    (tmp_path / "site.toml").write_text(re.sub("@[A-Z]+_KEY@", SEALING_KEY, text))
+    made = re.findall(r"s#(@\w+@)#\$\(key\)#", (ROOT / "deploy" / "install").read_text())
+    assert sorted(made) == sorted(re.findall("@[A-Z]+_KEY@", text)) == ["@AUDIT_KEY@", "@REPORT_KEY@", "@SEALING_KEY@"]
     monkeypatch.setenv("PMP_SETTINGS_FILE", str(tmp_path / "site.toml"))
     assert load_settings().publishers
 

@@ -1,0 +1,32 @@
+"""Find the stored reports of each key (rule 112)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from datetime import datetime
+
+from store.contract import Transaction, as_text
+from store.fields import read
+from store.history.requests import Copy
+from store.paging import paged
+
+_PAGE = 100
+
+
+async def reports(tx: Transaction) -> dict[str, int]:
+    """Return the number of stored reports by the id of their key."""
+    return {row["key_id"]: int(row["number"]) for row in await tx.rows("key_uses.reports")}
+
+
+async def oldest_report(tx: Transaction, key_id: str) -> Copy | None:
+    """Return the oldest stored report of a key."""
+    row = await tx.row("key_uses.oldest_report", key_id=key_id)
+    return None if row is None else read(Copy, row)
+
+
+async def every_report(tx: Transaction, *, kept_since: datetime) -> AsyncIterator[Copy]:
+    """Yield the stored reports. Erased ones are left out if they are older than ``kept_since``."""
+    first = {"after": ("no", 0)}
+    async for page in paged(tx, "key_uses.every_report", page=_PAGE, after=first, kept_since=as_text(kept_since)):
+        for row in page:
+            yield read(Copy, row)

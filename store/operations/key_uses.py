@@ -1,0 +1,39 @@
+"""Find the messages, links and audit entries that need the site's keys."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator, Callable
+from typing import Literal
+
+from store.contract import Transaction
+from store.paging import paged
+
+Kept = Literal["dead_letters", "waiting_messages"]
+_QUERIES = {
+    "dead_letters": ("key_uses.dead_letters", "key_uses.dead_letters_body"),
+    "waiting_messages": ("key_uses.waiting_messages", "key_uses.waiting_messages_body"),
+}
+_PAGE = 2000
+
+
+async def messages(
+    tx: Transaction, kept: Kept, wants_body: Callable[[str], bool]
+) -> AsyncIterator[tuple[str, str, bytes]]:
+    """Yield each message's kind and the id of the key that seals its body. The body is read only for the wanted kinds."""
+    listed, body = _QUERIES[kept]
+    async for page in paged(tx, listed, page=_PAGE, after={"after": ("no", 0)}):
+        for row in page:
+            found = await tx.row(body, no=row["no"]) if wants_body(row["kind"]) else None
+            yield row["kind"], json.loads(row["properties"]).get("sealed_with", ""), found["body"] if found else b""
+
+
+async def links(tx: Transaction) -> list[str]:
+    """Return the sealed secrets of the links in e-mails that may still be sent."""
+    facts = (fact for row in await tx.rows("key_uses.links") for fact in json.loads(row["facts"]).values())
+    return [str(fact["sealed"]) for fact in facts if isinstance(fact, dict) and "sealed" in fact]
+
+
+async def audit_keys(tx: Transaction) -> list[str]:
+    """Return the ids of the keys that the audit trail has used. ``PMP_AUDIT_KEY`` has the empty id."""
+    return [row["record"].removeprefix("audit key ") for row in await tx.rows("key_uses.audit")]

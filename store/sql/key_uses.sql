@@ -1,0 +1,39 @@
+-- name: reports
+-- How many stored reports each key encrypts. An erased report has no key.
+SELECT key_id, count(*) AS number FROM history_copies WHERE key_id <> '' GROUP BY key_id
+
+-- name: oldest_report
+SELECT request_id, made_at, key_id, content, sha256 FROM history_copies WHERE key_id = :key_id ORDER BY made_at LIMIT 1
+
+-- name: every_report
+-- All stored reports but the old ones that were erased, page by page.
+SELECT no, request_id, made_at, key_id, content, sha256 FROM history_copies
+WHERE no > :after AND (key_id <> '' OR made_at >= :kept_since) ORDER BY no LIMIT :most
+
+-- name: dead_letters
+-- The open dead letters without their bodies, page by page.
+SELECT no, kind, properties FROM dead_letters WHERE state = 'open' AND no > :after ORDER BY no LIMIT :most
+
+-- name: dead_letters_body
+SELECT body FROM dead_letters WHERE no = :no
+
+-- name: waiting_messages
+SELECT seq AS no, kind, properties FROM deferred WHERE seq > :after ORDER BY seq LIMIT :most
+
+-- name: waiting_messages_body
+SELECT body FROM deferred WHERE seq = :no
+
+-- name: links
+-- The facts of e-mails that have a link and may still be sent. Each part has its own index.
+SELECT facts FROM outbox WHERE state = 'due' AND channel = 'mail' AND facts LIKE '%"sealed"%'
+UNION ALL
+SELECT facts FROM outbox WHERE state IN ('claimed', 'handed_over') AND channel = 'mail' AND facts LIKE '%"sealed"%'
+UNION ALL
+SELECT facts FROM outbox WHERE state IN ('refused', 'unknown', 'held') AND channel = 'mail' AND facts LIKE '%"sealed"%'
+
+-- name: audit
+-- The keys of the audit trail, as 'audit key ID'. A chain that does not begin with such a row has the key without an id.
+SELECT record FROM audit WHERE act = 'audit key begins' AND outcome = 'done'
+UNION
+SELECT 'audit key ' FROM audit
+WHERE chain IN (SELECT chain FROM audit_heads) AND place = 1 AND (act <> 'audit key begins' OR outcome <> 'done')

@@ -1,0 +1,97 @@
+"""A site that release 0.1.0 set up rotates and retires its sealing key, and its stored reports still open."""
+
+import asyncio
+import base64
+import json
+import sqlite3
+from contextlib import closing
+
+import pytest
+import structlog
+from structlog.testing import capture_logs
+
+from tests.releases.stores.copies import HERE, restore
+from workers import key_uses
+from workers.factory import open_store
+from workers.settings import load_settings
+
+SETTINGS = json.loads((HERE / "settings.json").read_text())
+OTHER = base64.b64encode(b"2" * 32).decode()
+
+
+@pytest.fixture
+def old_site(site, pmp, monkeypatch):
+    asyncio.run(restore("format2", str(site)))
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps(SETTINGS["sealing_keys"]))
+    monkeypatch.setenv("PMP_AUDIT_KEY", SETTINGS["audit_key"])
+    assert pmp("migrate")[0] == 0
+    return site
+
+
+def install(monkeypatch, printed):
+    for line in printed.splitlines():
+        monkeypatch.setenv(*line.split("=", 1))
+
+
+def listed(pmp):
+    return {one["key_id"]: one for one in json.loads(pmp("keys", "list", "--all", "--json")[1])}
+
+
+def at_startup(monkeypatch):
+    async def start():
+        async with open_store(load_settings()) as store:
+            await key_uses.warn_of_missing_keys(store, load_settings())
+
+    with capture_logs() as logged:
+        monkeypatch.setattr(key_uses, "log", structlog.get_logger())
+        asyncio.run(start())
+    return " ".join(one["reason"] for one in logged)
+
+
+def number(site, query):
+    with closing(sqlite3.connect(site)) as connection, connection:
+        return (connection.execute(query).fetchone() or [0])[0]
+
+
+def test_a_sealing_key_is_retired_only_when_nothing_is_locked(old_site, pmp, monkeypatch):
+    reports = number(old_site, "SELECT count(*) FROM history_copies")
+    assert listed(pmp)["k1"]["needed_by"] == {
+        "stored_reports": reports,
+        "dead_letters": number(old_site, "SELECT count(*) FROM dead_letters WHERE state = 'open'"),
+        "waiting_messages": number(old_site, "SELECT count(*) FROM deferred WHERE CAST(body AS TEXT) LIKE '%\"k1.%'"),
+        "links": number(old_site, "SELECT count(*) FROM outbox WHERE state <> 'sent' AND facts LIKE '%\"k1.%'"),
+    }
+    assert listed(pmp)[""]["needed_by"] == {"audit_trail": 1}
+    assert pmp("keys", "retire", "k1")[0] == 2
+    install(monkeypatch, pmp("keys", "new")[1])
+    assert pmp("keys", "retire", "k1")[:2] == (1, "")
+    for finish in (
+        "DELETE FROM deferred",
+        "UPDATE dead_letters SET state = 'discarded'",
+        "UPDATE outbox SET state = 'sent'",
+    ):
+        number(old_site, finish)
+    install(monkeypatch, pmp("keys", "retire", "k1")[1])
+    assert "k1" not in listed(pmp)
+    assert listed(pmp)["sealing-k1"]["needed_by"] == {"stored_reports": reports}
+    assert next(iter(load_settings().keys_of_reports())).startswith("r")
+    assert json.loads(pmp("prove", "--json")[1])["key_faults"] == []
+    assert at_startup(monkeypatch) == ""
+
+
+@pytest.mark.parametrize(
+    ("key_id", "said"), [("k2", "The key k1 is not in PMP_SEALING_KEYS"), ("k1", "key sealing-k1 does not open")]
+)
+def test_a_missing_or_replaced_key_is_named(old_site, pmp, monkeypatch, key_id, said):
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({key_id: OTHER}))
+    code, out, _ = pmp("prove", "--json")
+    assert (code, json.loads(out)["faults"]) == (1, 1)
+    assert said in json.loads(out)["key_faults"][0]
+    assert said in at_startup(monkeypatch)
+    assert ("k1 (MISSING)" in pmp("keys", "list")[1]) == (key_id == "k2")
+
+
+def test_without_a_store_the_needs_are_unknown_and_report_keys_rotate(site, pmp, monkeypatch):
+    for key_id in ("r1", "r2"):
+        install(monkeypatch, pmp("keys", "new", "--reports", "--key-id", key_id)[1])
+    assert [(one["key_id"], one["needed_by"]) for one in listed(pmp).values()] == [("r2", None), ("r1", None)]
