@@ -21,6 +21,7 @@ from messages.message import kinds
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.operations import overview, paused
+from store.operations.flow import Process
 from store.operations.intake import check_of
 from store.operations.overview import COUNTED_MAX, Cause, Status
 from store.operations.paused import Pause
@@ -82,6 +83,11 @@ def at_most(number: int) -> str:
     return f"{number:,}" if number < COUNTED_MAX else f"{COUNTED_MAX:,}+"
 
 
+def running(status: Status) -> list[Process]:
+    """Return the processes that have neither stopped nor fallen silent."""
+    return [one for one in status.processes if not one.is_stopped and status.seen_at - one.seen_at <= SILENT]
+
+
 def _nobody_consumes(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
     workers = [one for one in status.processes if "worker" in one.roles]
     steps = "Start a worker. If it ends at once, its last line names the wrong setting."
@@ -134,7 +140,7 @@ def _not_sent(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Ne
 
 def _why_not_sent(status: Status, channel: str) -> str:
     """Return the code of the mail server's last reply, or ask for a relay. The rest of a reply may have an address."""
-    relays = [one for one in status.processes if "relay" in one.roles and status.seen_at - one.seen_at <= SILENT]
+    relays = [one for one in running(status) if "relay" in one.roles]
     if not relays:
         return "No relay runs. Start one."
     if channel == "mail" and (code := re.match(r"[2-5]\d\d\b", status.last_reply)):
@@ -172,11 +178,13 @@ def late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Sequ
 def _sweep_missed(status: Status, pauses: Sequence[Pause], policy: Policy) -> Iterator[Need]:
     if late := late_sweeps(status, pauses, policy):
         names = f"{late[0]} is late" if len(late) == 1 else f"{len(late)} sweeps are late"
-        running = any("scheduler" in one.roles and status.seen_at - one.seen_at <= SILENT for one in status.processes)
+        is_running = any("scheduler" in one.roles for one in running(status))
         detail = (
-            f"A scheduler runs. See its log for {', '.join(late[:3])}." if running else "No scheduler runs. Start one."
+            f"A scheduler runs. See its log for {', '.join(late[:3])}."
+            if is_running
+            else "No scheduler runs. Start one."
         )
-        yield Need("sweep_missed", "now", names, detail, f"pmp sweep {late[0]}" if running else "pmp scheduler")
+        yield Need("sweep_missed", "now", names, detail, f"pmp sweep {late[0]}" if is_running else "pmp scheduler")
 
 
 def _part_fails(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
@@ -228,7 +236,7 @@ def _many(cause: str, dead: Cause | None, again: Cause | None, now: datetime) ->
         which = "more" if dead else f"{shown_kind(again.kind)} messages"
         numbers.append(f"{again.count:,} {which} fail and are tried again")
     at = f"{newest.place}. " if newest.place else ""
-    detail = f"{newest.text} {at}The first one {age(min(one.oldest_at for one in (dead, again) if one), now)} ago."
+    detail = f"{newest.text} {at}The first one {age(min(one.first_at for one in (dead, again) if one), now)} ago."
     return Need("many_failures", "now", ", and ".join(numbers), detail, "pmp dead-letters list", cause)
 
 

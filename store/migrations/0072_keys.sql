@@ -13,3 +13,6 @@ CREATE INDEX history_copies_by_key ON history_copies (key_id, made_at);
 
 -- Finds the keys that the audit trail has used.
 CREATE INDEX audit_keys_begun ON audit (record) WHERE act = 'audit key begins';
+
+-- When a process said that it stops. It is NULL while it runs, and if it was killed.
+ALTER TABLE processes ADD COLUMN stopped_at TEXT;

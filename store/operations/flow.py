@@ -30,6 +30,8 @@ class Process:
     started_at: datetime
     seen_at: datetime
     queues: Mapping[str, datetime]
+    is_stopped: bool = False
+    """Whether it said that it stops. A process that was killed only falls silent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +59,7 @@ async def beat(tx: Transaction, process: Process, counts: Counts) -> None:
         started_at=as_text(process.started_at),
         seen_at=as_text(now),
         queues=json.dumps({name: as_text(at) for name, at in process.queues.items()}),
+        stopped_at=as_text(now) if process.is_stopped else None,
     )
     await tx.run("flow.forget", before=as_text(now - KEPT))
     await tx.run("flow.forget_processes", before=as_text(now - KEPT))
@@ -70,6 +73,7 @@ async def processes(tx: Transaction, *, since: datetime) -> Sequence[Process]:
             row,
             roles=tuple(row["roles"].split()),
             queues={name: as_moment(at) for name, at in json.loads(row["queues"]).items()},
+            is_stopped=row["stopped_at"] == row["seen_at"],  # an older release may have written the row since
         )
         for row in await tx.rows("flow.processes", since=as_text(since))
     ]

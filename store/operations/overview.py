@@ -51,6 +51,13 @@ class Cause:
     newest_at: datetime
     recent: int
     """How many were added in the last ten minutes."""
+    arrived_at: datetime | None = None
+    """Of dead letters: when the first of these messages was received."""
+
+    @property
+    def first_at(self) -> datetime:
+        """Return when the first of these messages was first tried."""
+        return self.arrived_at or self.oldest_at
 
     @property
     def is_retried(self) -> bool:
@@ -186,7 +193,9 @@ async def status(tx: Transaction, now: datetime) -> Status:
             read(OutboxCount, row, count=row["number"]) for row in await tx.rows("overview.outbox", most=COUNTED_MAX)
         ),
         last_reply="" if reply is None else reply["reply"],
-        waiting=tuple(_cause(row) for row in await tx.rows("deferred.causes", recent=as_text(now - RECENT))),
+        waiting=tuple(
+            _cause(row, arrived_at=None) for row in await tx.rows("deferred.causes", recent=as_text(now - RECENT))
+        ),
         overdue_since=None if overdue is None else as_moment(overdue["due_at"]),
         causes=await causes(tx, now),
         sweeps=tuple([read(LastRun, row) for row in await tx.rows("sweeps.last_runs")]),
@@ -216,8 +225,8 @@ async def causes(tx: Transaction, now: datetime) -> tuple[Cause, ...]:
     return tuple(_cause(row) for row in await tx.rows("dead_letters.causes", recent=as_text(now - RECENT)))
 
 
-def _cause(row: Row) -> Cause:
-    return read(Cause, row, count=row["number"])
+def _cause(row: Row, **more: object) -> Cause:
+    return read(Cause, row, count=row["number"], **more)
 
 
 async def newest_acts(tx: Transaction, *, most: int) -> Sequence[Row]:

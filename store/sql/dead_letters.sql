@@ -45,7 +45,11 @@ SELECT sender, count(*) AS number FROM (
 
 -- name: causes
 -- Open dead letters by cause, oldest first, with the newest one of each. :recent is the beginning of "now".
-SELECT c.cause, c.number, c.oldest_at, c.newest_at, c.newest_no, c.recent, l.kind, l.code, l.field, l.text, l.place FROM (
+-- A message is tried several times before it becomes a dead letter, so arrived_at is when the earliest ones were received.
+SELECT c.cause, c.number, c.oldest_at, c.newest_at, c.newest_no, c.recent, l.kind, l.code, l.field, l.text, l.place,
+    (SELECT min(i.received_at) FROM inbox i WHERE i.seq IN (
+        SELECT o.seq FROM dead_letters o WHERE o.state = 'open' AND o.cause = c.cause ORDER BY o.died_at LIMIT 100)) AS arrived_at
+FROM (
     SELECT g.cause, g.number, g.oldest_at, g.newest_at, g.recent,
         (SELECT max(n.no) FROM dead_letters n WHERE n.state = 'open' AND n.cause = g.cause AND n.died_at = g.newest_at) AS newest_no
     FROM (

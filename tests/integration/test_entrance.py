@@ -10,6 +10,7 @@ import socket
 import urllib.error
 import urllib.request
 from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from email.message import Message as Headers
 from pathlib import Path
@@ -17,6 +18,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import pytest
+from pydantic import SecretStr
 
 from messages.codec import Limits
 from tests.helpers.console import browser
@@ -28,6 +30,7 @@ from workers.web.fhir.front import fhir
 from workers.web.serve import serve
 
 SAMPLES = Path(__file__).parents[2] / "messages" / "samples"
+NEWER_KEY = SecretStr(base64.b64encode(b"2" * 32).decode())
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +94,13 @@ async def site(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> AsyncIterator
 @pytest.fixture
 async def client(site: Site) -> AsyncIterator[Client]:
     """A client of the entrance, with the site's broker user."""
-    settings, stopping = site.settings(), asyncio.Event()
+    async with entrance_of(site, site.settings()) as one:
+        yield one
+
+
+@asynccontextmanager
+async def entrance_of(site, settings):
+    stopping = asyncio.Event()
     async with open_store(settings) as store:
         await store.migrate()
         entrance = Entrance(site.amqp_url, store, programme_of(settings), Limits())
@@ -183,6 +192,12 @@ async def test_a_password_in_plain_text_is_sealed_before_it_leaves(client: Clien
     again = await client.send("/messages/account.login_attempted", body, key="l1")
     assert (first.status, first.body) == (again.status, again.body)
     assert first.body["code"] == "wrong"
+    rotated = site.settings().model_copy(update={"sealing_keys": {"k2": NEWER_KEY} | site.settings().sealing_keys})
+    async with entrance_of(site, rotated) as other:  # another process, which has a newer key
+        later = await other.send("/messages/account.login_attempted", body, key="l1")
+        changed = await other.send("/messages/account.login_attempted", body.replace(b"horse", b"mouse"), key="l1")
+    assert (later.status, later.body) == (first.status, first.body)
+    assert changed.body["code"] == "message_id_reused"
     assert b"correct horse" not in site.log().encode()
 
 

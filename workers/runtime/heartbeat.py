@@ -29,6 +29,7 @@ class Heartbeat:
     consuming: Callable[[], Mapping[str, bool]] = dict
     _started_at: datetime = field(init=False)
     _last_consumed: dict[str, datetime] = field(default_factory=dict)
+    _is_stopped: bool = field(default=False, init=False)
     _stored: Counter[tuple[str, str]] = field(default_factory=metrics.counted)
     """The numbers that are in the store already."""
 
@@ -44,12 +45,15 @@ class Heartbeat:
             if is_consuming or queue not in self._last_consumed:
                 self._last_consumed[queue] = now
         version = metadata.version("pmp")
-        process = flow.Process(self.machine, tuple(self.roles), version, self._started_at, now, self._last_consumed)
+        process = flow.Process(
+            self.machine, tuple(self.roles), version, self._started_at, now, self._last_consumed, self._is_stopped
+        )
         await self.store.write(lambda tx: flow.beat(tx, process, numbers - self._stored))
         self._stored = numbers
         return 0
 
     async def finish(self) -> None:
-        """Write the last numbers when the process stops. If the store is away, they are lost."""
+        """Write that the process stops, and its last numbers. If the store is away, they are lost."""
+        self._is_stopped = True
         with suppress(PmpError):
             await self.run_once()

@@ -10,7 +10,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.needs import SILENT
+from handlers.needs import running
 from store.contract import Row, as_moment
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
@@ -45,7 +45,7 @@ async def failures_page(visit: Visit) -> Response:
                 "arriving": sum(one.recent for one in both),
                 "failed": _count(failed.get(cause)),
                 "retried": _count(retried.get(cause)),
-                "first": visit.at(min(one.oldest_at for one in both)),
+                "first": visit.at(min(one.first_at for one in both)),
                 "last": visit.ago(newest.newest_at),
             }
         )
@@ -78,7 +78,7 @@ async def cause_page(visit: Visit) -> Response:
         "cause",
         what if number else f"{shown.kind(newest.kind)} messages fail and are tried again",
         why=shown.words(newest.text), place=Shown(newest.place), code=Shown(newest.code),
-        first=visit.at(min(one.oldest_at for one in both)), last=visit.ago(newest.newest_at),
+        first=visit.at(min(one.first_at for one in both)), last=visit.ago(newest.newest_at),
         number=number, number_text=shown.number(number), cause=Shown(cause),
         retried=_count(next((one for one in status.waiting if one.cause == cause), None)),
         upto=max((row["no"] for row in rows), default=0), rehearsed=min(number, REHEARSED_MAX),
@@ -103,11 +103,7 @@ def _row(visit: Visit, row: Row) -> Mapping[str, object]:
 
 def old_relays(status: Status, failed: Cause) -> Sequence[Shown]:
     """Return the running relays that started before the last failure. They execute replays, so they may fail again."""
-    return [
-        Shown(one.machine)
-        for one in status.processes
-        if "relay" in one.roles and status.seen_at - one.seen_at <= SILENT and one.started_at < failed.newest_at
-    ]
+    return [Shown(one.machine) for one in running(status) if "relay" in one.roles and one.started_at < failed.newest_at]
 
 
 async def decide(visit: Visit) -> Response:

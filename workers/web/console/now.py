@@ -9,7 +9,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.needs import HELP, SILENT, Need
+from handlers.needs import HELP, Need, running
 from store.operations.flow import Passed, totals
 from store.operations.overview import DAY, Status
 from workers.web.console import shown
@@ -73,14 +73,16 @@ def _need(need: Need) -> Mapping[str, object]:
 
 
 def _processes(status: Status, visit: Visit) -> Sequence[Mapping[str, object]]:
+    alive = running(status)
     return [
         {
             "machine": Shown(one.machine),
             "roles": Shown(", ".join(one.roles)),
             "version": Shown(one.version),
-            "runs_for": shown.span(status.seen_at - one.started_at),
+            "runs_for": shown.span((status.seen_at if one in alive else one.seen_at) - one.started_at),
             "seen": visit.ago(one.seen_at),
-            "is_alive": status.seen_at - one.seen_at <= SILENT,
+            "is_alive": one in alive,
+            "is_stopped": one.is_stopped,
         }
         for one in status.processes
         if status.seen_at - one.seen_at < timedelta(hours=1)
@@ -94,6 +96,8 @@ def chart(passed: Iterable[Passed], visit: Visit) -> Mapping[str, object]:
     for row in passed:
         if "." not in row.kind and row.kind != "unknown":
             continue  # what left
+        if row.outcome in ("waiting", "duplicate"):
+            continue  # a message counts once, when it has its outcome
         place = _BARS - 1 - int((now - row.slot) / _BAR)
         (failed if row.outcome == "dead" else handled)[place] += row.number
     labels = [_hour(now - DAY, visit), _hour(now - DAY / 2, visit), Shown("now")]
@@ -119,7 +123,7 @@ def _bars(numbers: Mapping[int, int], height: int) -> Sequence[Mapping[str, int]
 
 
 def _hour(moment: datetime, visit: Visit) -> Shown:
-    return Shown(f"{moment.astimezone(visit.site.programme.policy.zone):%H:%M}")
+    return Shown(f"{moment.astimezone(visit.site.programme.policy.zone):%H:%M %Z}")
 
 
 async def help_page(visit: Visit) -> Response:

@@ -83,9 +83,9 @@ def span(length: timedelta) -> Shown:
 
 
 def clock(moment: datetime, now: datetime, zone: tzinfo) -> Shown:
-    """Return the local time: ``02:41`` today, ``Mon 02:41`` this week, ``14 Dec 02:41`` before."""
+    """Return the local time: ``02:41 EST`` today, ``Mon 02:41 EST`` this week, ``14 Dec 02:41 EST`` before."""
     here, today = moment.astimezone(zone), now.astimezone(zone).date()
     if here.date() == today:
-        return Shown(f"{here:%H:%M}")
+        return Shown(f"{here:%H:%M %Z}")
     is_near = abs((today - here.date()).days) < 6
-    return Shown(f"{here:%a %H:%M}" if is_near else f"{here:%-d %b %H:%M}")
+    return Shown(f"{here:%a %H:%M %Z}" if is_near else f"{here:%-d %b %H:%M %Z}")

@@ -166,7 +166,7 @@ class Visit:
         text = self.site.templates.get_template(f"{template}.html").render(
             title=shown.words(title), nav=nav, said=said, is_refusal=self.session.is_refusal,
             operator=shown.words(self.session.operator),
-            checked_at=Shown(f"{self.now.astimezone(self.site.programme.policy.zone):%H:%M:%S}"),
+            checked_at=Shown(f"{self.now.astimezone(self.site.programme.policy.zone):%H:%M:%S %Z}"),
             may_act=self.may("act"), may_reveal=self.may("reveal"), **facts,
         )  # fmt: skip
         return HTMLResponse(text, status)

@@ -23,6 +23,7 @@ from tests.helpers.site_at_night import at_night
 from tests.helpers.web import Browser
 from tests.unit.workers.cli.filled_store import SECRET, fill, message
 from tests.unit.workers.processing import Bench, bench, threads, ticket
+from workers.runtime.heartbeat import Heartbeat
 from workers.settings import load_settings
 from workers.settings.web import Right
 from workers.web.console import shown
@@ -176,6 +177,34 @@ async def test_a_relay_with_old_code_is_named_beside_replay(desk: Desk) -> None:
     page = (await desk.browser.get(f"/failures/{cause}")).text
     assert "▲ app2:771</span>" in page
     assert "app3:1" not in page
+
+
+async def test_the_facts_count_messages_from_their_first_try_and_know_a_clean_stop(tmp_path):
+    first = datetime(2026, 6, 15, 11, 9, tzinfo=UTC)
+    now = [first]
+
+    async def fail_after_retries(tx):
+        (seq,) = (await inbox.claim_all(tx, [message("m1")], first)).values()
+        await inbox.settle(tx, seq, "dead", None, now[0])
+        await dead_letters.put(
+            tx, seq=seq, envelope=message("m1"), reason=BUG, origin="process", attempts=5, now=now[0]
+        )
+        counts = {"done": 2, "refused": 1, "waiting": 4, "duplicate": 3, "dead": 1}
+        await flow.beat(tx, process(first, "killed:2"), {("ticket.opened", name): n for name, n in counts.items()})
+
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        relay = Heartbeat(store, lambda: now[0], "stopped:1", ("relay",))
+        now[0] += timedelta(minutes=7)
+        await store.write(fail_after_retries)
+        await relay.finish()
+        now[0] += timedelta(minutes=1)
+        ((cause,),) = await rows(store, "SELECT cause FROM dead_letters")
+        pages = await every_page(site_of(store, load_settings(), clock=lambda: now[0]), [cause], ())
+    assert "Handled: 3," in pages["/"]
+    assert re.search(r'>7 min</td>\s*<td data-label="Last sign">stopped ', pages["/"])
+    assert pages["/"].count("fell silent") == 1
+    assert "First tried at 07:09 EDT" in pages[f"/failures/{cause}"]
+    assert "Restart it first" not in pages[f"/failures/{cause}"]
 
 
 async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
