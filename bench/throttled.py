@@ -45,7 +45,7 @@ class _Service:
                         writer.write(await self._answer(await reader.readuntil(b"\r\n.\r\n")))
                     else:
                         writer.write(b"250 OK\r\n")
-            except (asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+            except (asyncio.IncompleteReadError, ConnectionError):
                 return
 
     async def _answer(self, content: bytes) -> bytes:
@@ -105,7 +105,8 @@ async def _measure(stage: Stage, service: _Service) -> Row:
         )
         before = len(service.accepted)
         await until_accepted(service.measured)
-        relay.kill()  # it would wait for answers from this process, which waits for its end
+        relay.terminate()
+        await asyncio.to_thread(relay.wait)  # until its end it needs answers from this process
     places = [place for place, (_, content) in enumerate(service.accepted, 1) if _URGENT_TO.encode() in content]
     seconds = service.accepted[service.measured - 1][0] - service.accepted[service.most - 1][0]
     share = (service.measured - service.most) / seconds / (service.most / service.seconds)
