@@ -20,6 +20,7 @@ from handlers.sweeps import IntervalSweep, sweeps
 from messages.message import kinds
 from store.contract import Transaction
 from store.dispensing import drugs
+from store.messaging.outbox import FOR_THE_SITE
 from store.operations import overview, paused
 from store.operations.flow import Process
 from store.operations.intake import check_of
@@ -122,6 +123,10 @@ def _intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
 
 def _not_sent(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
     are_paused = {one.part for one in pauses}
+    if status.last_reply.endswith(FOR_THE_SITE) and "mail" not in are_paused:
+        detail = f"It answers {status.last_reply[:3]} for every recipient. The e-mails stay due."
+        yield Need("mail_stands_still", "now", "The mail server refuses all e-mails", detail, "pmp outbox list")
+        are_paused.add("mail")  # one need is enough
     for one in status.outbox:
         if one.state != "due" or one.oldest_at is None or status.seen_at - one.oldest_at <= _NOT_SENT_MAX:
             continue
