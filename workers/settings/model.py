@@ -161,8 +161,9 @@ class Settings(WebSettings):
     )
     report_keys: dict[str, SecretStr] = Field(
         default_factory=dict,
-        description="Keys by id, in base64. They encrypt the stored copies of patients' histories (rule 112). Keep each for six "
-        "years. `pmp keys new` makes a key. Without this setting, the sealing keys do it.",
+        description="Keys by id, in base64. They encrypt the stored copies of patients' histories (rule 112). Keep each while "
+        "`pmp keys list` shows reports for it. `pmp keys new --reports` makes a key. Without this setting, the sealing "
+        "keys do it.",
     )
     json_bytes_max: int = Field(
         1024 * 1024, ge=1024, le=120 * 1024 * 1024, description="The largest JSON body in bytes."
@@ -260,7 +261,7 @@ class Settings(WebSettings):
     @classmethod
     def _are_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
         for key_id, key in keys.items():
-            if not re.fullmatch("[A-Za-z0-9_-]{1,64}", key_id):
+            if not re.fullmatch("(sealing-)?[A-Za-z0-9_-]{1,64}", key_id):
                 raise ValueError("the id of a key may contain letters, digits, - and _")
             try:
                 size = len(base64.b64decode(key.get_secret_value(), validate=True))
