@@ -21,7 +21,7 @@ from messages.message import kinds
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.messaging.outbox import FOR_THE_SITE
-from store.operations import overview, paused
+from store.operations import journal, overview, paused
 from store.operations.flow import Process
 from store.operations.intake import check_of
 from store.operations.overview import COUNTED_MAX, Cause, Status
@@ -71,6 +71,7 @@ async def look(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
     status, pauses = await overview.status(tx, now), await paused.pauses(tx)
     found = [need for check in CHECKS for need in check(status, pauses, policy)]
     found += _drug_table(await drugs.last_loads(tx), now, policy)
+    found += _recovery(await journal.open_findings(tx))
     return Snapshot(status, pauses, sorted(found, key=lambda need: need.urgency != "now"))
 
 
@@ -279,6 +280,12 @@ def _drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: 
     elif now - newest > timedelta(days=policy.drug_table_days_max):
         text = f"The table of drugs is {age(newest, now)} old"
         yield Need("drugs_stale", "today", text, "Newer products are unknown drugs in histories.", command)
+
+
+def _recovery(findings: Sequence[journal.Finding]) -> Iterator[Need]:
+    if findings:
+        detail = " ".join(one.text for one in findings)
+        yield Need("recovery_incomplete", "now", "The recovery is incomplete", detail, "pmp status")
 
 
 CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[Need]], ...] = (

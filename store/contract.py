@@ -61,6 +61,15 @@ class Transaction(Protocol):
         """Insert many rows and return how many were inserted. The values have the order of the statement's parameters."""
 
 
+class EngineTransaction(Transaction, Protocol):
+    """A transaction as ``Store.write`` opens it. It can also run SQL that is made from the list of tables."""
+
+    engine: str
+
+    async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
+        """Run a statement in the engine's own SQL, once for each row of parameters."""
+
+
 class Store(Protocol):
     """A database that stores everything the system must remember."""
 

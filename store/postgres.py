@@ -112,6 +112,8 @@ _REASONS = (
 class PostgresTransaction(Transaction):
     """An open transaction on a connection of the pool."""
 
+    engine = "postgres"
+
     def __init__(self, connection: asyncpg.Connection[Any], *, may_stage: bool = True) -> None:
         self._connection = connection
         self._may_stage = may_stage
@@ -147,6 +149,10 @@ class PostgresTransaction(Transaction):
             inserted = await self._insert_through_staging(found, found.table, rows)
         self.writes += inserted > 0
         return inserted
+
+    async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
+        """Implement ``EngineTransaction.execute``."""
+        await self._connection.executemany(sql, rows)
 
     async def _insert_through_staging(self, found: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
         staging = f"staging_{table}"

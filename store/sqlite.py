@@ -45,6 +45,8 @@ _WAL_PAGES_BEFORE_CHECKPOINT = 4000  # 16 MiB. More pages make the file large, f
 class SqliteTransaction(Transaction):
     """An open transaction. It runs in the thread of its connection."""
 
+    engine = "sqlite"
+
     def __init__(self, connection: sqlite3.Connection) -> None:
         self._connection = connection
         self._statements = statements("sqlite")
@@ -72,6 +74,11 @@ class SqliteTransaction(Transaction):
         inserted = self._connection.executemany(self._statements[statement].sql, rows).rowcount
         self.writes += inserted > 0
         return inserted
+
+    async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
+        """Implement ``EngineTransaction.execute``."""
+        for row in rows:
+            self._connection.execute(sql, row)
 
 
 def _run_unit(unit: Callable[[Transaction], Awaitable[T]], connection: sqlite3.Connection) -> T:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from typing import Literal
@@ -17,7 +17,7 @@ from handlers.links import with_links_opened
 from handlers.registry import handlers
 from handlers.sweeps import sweeps
 from messages.codec import Limits
-from messages.errors import Misconfigured
+from messages.errors import Misconfigured, Transient
 from messages.message import families
 from notifier.render import Renderer
 from store.contract import Store
@@ -28,9 +28,11 @@ from workers.broker.connection import kind_of, refuse_wrong_login, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.intake import CHECK_SECONDS, IntakeCheck
+from workers.broker.journal_notes import JournalNotes
 from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, plan, queues_of
 from workers.consuming.attempt import Attempt, Dead
 from workers.consuming.deferred import DeferredProcessor
+from workers.consuming.notes import NotedStore, NoteWriter
 from workers.consuming.pauses import LOOK_SECONDS, Pauses
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
@@ -82,8 +84,12 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         wake_signal, stopping = WakeSignal(), asyncio.Event()
         private_answers = PrivateAnswers(settings.amqp_url.get_secret_value(), legacy=settings.legacy_publishers)
         stack.push_async_callback(private_answers.close)
+        notes = await stack.enter_async_context(_note_writer(settings, store))
         processor = replace(
-            processor_of(settings, store, threads), wake=wake_signal.send, send_privately=private_answers.send
+            processor_of(settings, store, threads),
+            wake=wake_signal.send,
+            send_privately=private_answers.send,
+            notes=notes,
         )
         stack.enter_context(_signals(stopping))
         if "worker" in roles or "relay" in roles:
@@ -92,12 +98,16 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         failures = Failures(store, now, settings.machine)
         serve = partial(run_until_stopped, wake_signal=wake_signal, stopping=stopping, failures=failures)
         consumers = await _worker_consumers(settings, processor, watchdog) if "worker" in roles else []
+        with suppress(Transient):  # then the first commit asks again
+            await notes.flush()
         pauses = Pauses(store, consumers)
         await pauses.run_once()
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
         tasks.append(asyncio.create_task(serve("pauses", pauses.run_once, wake_signal=None, poll_seconds=LOOK_SECONDS)))
         if "worker" in roles:
             tasks.append(asyncio.create_task(_check_intake(settings, failures, serve, stopping)))
+        if notes.is_on is not False:
+            tasks.append(asyncio.create_task(serve("journal", notes.run_once, wake_signal=None)))
         if renderer is not None:
             tasks += await _relay_tasks(settings, processor, renderer, watchdog, serve, stack, pauses)
         if "scheduler" in roles:
@@ -123,6 +133,20 @@ async def _load_secrets(settings: Settings, store: Store) -> None:
     keys = settings.keys_of_audit()
     if keys.first_id:
         await store.write(lambda tx: audit.begin_key(tx, now=now(), keys=keys))
+
+
+@asynccontextmanager
+async def _note_writer(settings: Settings, store: Store) -> AsyncIterator[NoteWriter]:
+    url = settings.amqp_url.get_secret_value()
+    journal = JournalNotes(url)
+    try:
+        writer = NoteWriter(store, settings.private_keys(), now, journal.send, is_on=None if url else False)
+        yield writer
+        with suppress(Transient):  # the next process publishes it
+            if writer.is_on:
+                await writer.run_once()
+    finally:
+        await journal.close()
 
 
 def processor_of(settings: Settings, store: Store, threads: ThreadPoolExecutor) -> Processor:
@@ -239,7 +263,7 @@ async def _relay_tasks(
         connections=settings.smtp_connections, policy=settings.programme,
     )  # fmt: skip
     publish = OutboxPublisher(
-        store, settings.amqp_url.get_secret_value(), now,
+        store if processor.notes is None else NotedStore(processor.notes), settings.amqp_url.get_secret_value(), now,
         leased_by=settings.machine, lease_seconds=settings.lease_seconds, legacy=settings.legacy_publishers,
     )  # fmt: skip
     stack.push_async_callback(publish.close)

@@ -17,7 +17,7 @@ from tests.house.test_tree import FLOORS, ROOT, committed
 MAY_GO = frozenset(
     {
         "alarms", "attempts", "dead_letters", "deferred", "flow", "inbox", "login_failures", "outbox", "password_resets",
-        "paused", "processes", "sealings", "sign_ins",
+        "journal_changes", "journal_notes", "paused", "processes", "sealings", "sign_ins",
     }
 )  # fmt: skip
 """Tables of the message system. Old rows may be deleted."""

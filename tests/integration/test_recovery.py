@@ -38,7 +38,7 @@ async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_
         code, told = await site.pmp("recover", "--json")
         found = json.loads(told)
         assert (code, found["read"], found["new"]) == (0, 60, 30)
-        assert found["held_mails"] >= 30
+        assert found["findings"] == []
         code, told = await site.pmp("prove", "--json")
         assert (code, json.loads(told)["faults"]) == (0, 0), told
 

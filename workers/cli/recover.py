@@ -1,24 +1,36 @@
-"""`pmp recover`: process the messages again that came after the backup."""
+"""`pmp recover`: restore what happened after the backup, and say what could not be restored."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from typing import Annotated
 
 from cyclopts import Parameter
 
-from store.contract import Transaction
+from store import age
+from store.contract import Store, Transaction
 from store.messaging import outbox
-from store.operations import paused
+from store.operations import journal, paused
+from store.operations.audit import record_act
+from store.operations.journal import Finding
 from workers.bootstrap import processor_of
-from workers.cli.app import AsJson, broker_url, moment_of, site_settings, store_of_any_age
-from workers.cli.output import counted, pointer, print_json, progress_bar, say
+from workers.broker.queue_depths import depths
+from workers.cli.app import AsJson, broker_url, existing_store, moment_of, site_settings, store_of_any_age
+from workers.cli.output import counted, pointer, print_json, progress_bar, say, say_folded
 from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.journal import Replay
+from workers.consuming.journal import Replay, Survey
+from workers.consuming.notes import Chain
+from workers.consuming.processor import Processor
 from workers.factory import now, operator_of, use_patient_secret
 from workers.scheduling.scheduler import Scheduler
+from workers.settings import Settings
 
 _PAUSED_FOR = "pmp recover"
+_NO_JOURNAL = Finding(
+    "no_journal", "There is no journal. Messages that came after the backup are lost, unless their senders repeat them."
+)
 
 
 async def recover(
@@ -27,45 +39,111 @@ async def recover(
         str,
         Parameter(help="Read the journal from this day or moment on. Default: all of it, which is safe, but slower."),
     ] = "",
+    checked: Annotated[
+        str, Parameter(help="Recover nothing. End the alert about an incomplete recovery, and store this reason.")
+    ] = "",
     json: AsJson = False,
-) -> None:
-    """Process the messages again that arrived after the backup. Run this before you start anything else.
+) -> int:
+    """Restore what happened after the backup. Run this before you start anything else.
 
-    RabbitMQ has kept these messages in the journal (`pmp topology declare --journal`). The inbox knows those that the backup
-    has. Most e-mails were sent before the loss, so all of them are held until you decide.
+    RabbitMQ has kept notes of all changes in the journal (`pmp topology declare --journal`). Where notes are missing, the
+    messages are processed again. E-mails that may have been sent before the loss are held until you decide.
+
+    Exit code 1: something could not be restored. It is listed, and the operators get an alert.
     """
     settings = site_settings()
+    if checked:
+        return await _end_alert(settings, checked, json=json)
     url = broker_url(settings)
     begins_at = moment_of(since, settings.programme.zone, option="--since") if since else None
-    operator = operator_of(settings)
     async with store_of_any_age(settings) as store:
-        await store.migrate()  # the backup may be older than the last upgrade
-        await use_patient_secret(store)
-        pauses = await store.read(paused.pauses)
-        was_cut_off = any((one.part, one.why) == ("mail", _PAUSED_FOR) for one in pauses)
-        await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
+        await store.read(age.refuse_newer_store)
         with ThreadPoolExecutor(1) as threads, progress_bar("Reading the journal", quiet=json):
             processor = processor_of(settings, store, threads)
-            replay = Replay(processor, url, settings.machine, is_careful=was_cut_off)
-            has_journal = await replay.run(begins_at)
-            waiting = DeferredProcessor(processor, settings.lease_seconds)
-            while await waiting.run_once():  # what they waited for has arrived
-                pass
-            await Scheduler(store, processor.programme, now, settings.machine).run_due()
-
-        async def finish(tx: Transaction) -> int:
-            held = await outbox.hold_mails(tx)
-            if all(one.part != "mail" or one.why == _PAUSED_FOR for one in pauses):
-                await paused.resume(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now())
-            return held
-
-        held = await store.write(finish)
+            with await Chain.after(store, settings.private_keys()) as chain:  # nothing may write before the notes
+                survey = Survey(processor, chain)
+                has_journal = await survey.run(url, settings.machine, begins_at)
+                findings = await chain.restore() if has_journal else [_NO_JOURNAL]
+            in_queues = 0 if findings else await survey.without_outcome()
+            findings += await _lost_from_queues(url, in_queues)
+            await store.migrate()  # the backup may be older than the last upgrade
+            await _store_findings(store, findings)
+            if findings or await _was_cut_off(store):
+                held, in_queues = await _decide_again(settings, processor, begins_at), 0
+            else:
+                held = await store.write(outbox.hold_mails)
+        findings = await store.read(journal.open_findings)  # also those of a run that was interrupted
     if json:
-        print_json({"journal": has_journal, "read": replay.read, "new": replay.new, "held_mails": held})
-        return
+        print_json(
+            {"journal": has_journal, "read": survey.read, "new": len(survey.new), "held_mails": held}
+            | {"notes": chain.restored, "waiting": in_queues, "findings": findings}
+        )
+        return int(bool(findings))
     if has_journal:
-        say(f"{counted(replay.read, 'message')} in the journal. {replay.new:,} were missing in the database.")
-    else:
-        say("There is no journal. Messages that came after the backup are lost, unless their senders repeat them.")
+        say(f"{counted(survey.read, 'message')} in the journal. {len(survey.new):,} were missing in the database.")
+        say(f"{counted(chain.restored, 'note')} restored. Messages that still wait in their queues: {in_queues:,}.")
     say(f"Held e-mails: {held:,}. They may have been sent before the loss. See `pmp outbox list --state held`.")
-    pointer("`pmp prove` checks everything. Then start the processes.")
+    if not findings:
+        pointer("`pmp prove` checks everything. Then start the processes.")
+        return 0
+    say("INCOMPLETE: access that was withdrawn after the backup may work again. Keep the portals closed.")
+    for one in findings:
+        say_folded(f"- {one.text}")
+    pointer("Repeat what is missing. Then `pmp recover --checked REASON` ends the alert.")
+    return 1
+
+
+async def _was_cut_off(store: Store) -> bool:
+    return any((one.part, one.why) == ("mail", _PAUSED_FOR) for one in await store.read(paused.pauses))
+
+
+async def _decide_again(settings: Settings, processor: Processor, begins_at: datetime | None) -> int:
+    """Process the messages that no note has restored, and today's sweeps. Hold all e-mails, and return their number."""
+    store, operator = processor.store, operator_of(settings)
+    await use_patient_secret(store)
+    pauses = await store.read(paused.pauses)
+    was_cut_off = await _was_cut_off(store)
+    await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
+    replay = Replay(processor, broker_url(settings), settings.machine, is_careful=was_cut_off)
+    await replay.run(begins_at)
+    waiting = DeferredProcessor(processor, settings.lease_seconds)
+    while await waiting.run_once():  # what they waited for has arrived
+        pass
+    await _store_findings(store, await replay.findings())
+    await Scheduler(store, processor.programme, now, settings.machine).run_due()
+    held = await store.write(outbox.hold_mails)
+    if all(one.part != "mail" or one.why == _PAUSED_FOR for one in pauses):
+        await store.write(lambda tx: paused.resume(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
+    return held
+
+
+async def _lost_from_queues(url: str, without_note: int) -> list[Finding]:
+    """Check that the messages without a note are still in the queues. A worker acknowledges none before its note."""
+    queued = sum(queue.depth or 0 for queue in await depths(url, None)) if without_note else 0
+    if queued >= without_note:
+        return []
+    return [Finding("unnoted_messages", f"Messages without a note: {without_note:,}. The queues hold only {queued:,}.")]
+
+
+async def _store_findings(store: Store, findings: Sequence[Finding]) -> None:
+    async def unit(tx: Transaction) -> None:
+        for one in findings:
+            await journal.add_finding(tx, one, now())
+
+    await store.write(unit)
+
+
+async def _end_alert(settings: Settings, why: str, *, json: bool) -> int:
+    async def unit(tx: Transaction) -> int:
+        number = await journal.check_findings(tx, now())
+        if number:
+            await record_act(tx, "recovery checked", "recovery", operator=operator_of(settings), why=why, now=now())
+        return number
+
+    async with existing_store(settings) as store:
+        number = await store.write(unit)
+    if json:
+        print_json({"checked": number})
+    else:
+        say(f"{counted(number, 'finding')} checked.")
+    return 0

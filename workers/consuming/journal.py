@@ -1,12 +1,13 @@
-"""Process the messages in the journal again, after a database was restored from a backup.
+"""Read the journal after a database was restored from a backup.
 
-Each message runs at the time when it was sent. So a pharmacy's report is not late, and a password is not older than its owner
-thinks. The inbox recognises what the backup already has.
+The journal has the incoming messages, and notes with the rows that they changed (``workers.consuming.notes``). Notes restore what
+happened. Messages are processed again only where notes are missing, and their outcomes can differ then.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import groupby
@@ -15,11 +16,18 @@ from typing import Final
 import aio_pika
 from aio_pika.exceptions import PublishError
 
+from handlers.needs import shown_kind
 from messages.envelope import Envelope
+from messages.message import is_private
+from store.contract import Transaction
 from store.messaging import inbox
+from store.messaging.inbox import Key
+from store.operations.journal import Finding
 from workers.broker.connection import connected, kind_of, to_envelope
 from workers.broker.delivery_buffer import Delivered
+from workers.broker.journal_notes import NOTE
 from workers.broker.topology import JOURNAL
+from workers.consuming.notes import ROWS_BYTES_MAX, Chain
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
@@ -29,11 +37,55 @@ END: Final = "journal.end"
 """The type of a message that marks the end. A stream itself never ends."""
 _KEPT = timedelta(days=8)
 """The journal has no older message."""
+_FINDINGS = {
+    "decided_again": "Messages without a note were decided again, and their outcomes can differ",
+    "not_done": "Of these, some were refused, failed or still wait",
+    "no_time": "Some had no timestamp, and ran at the time of the message before them or of the recovery",
+    "not_searched": "Requests for patient data were not run again, so the log of who looked lacks them",
+}
+
+
+@dataclass(slots=True)
+class Survey:
+    """Gives the journal's notes to a chain, and finds the messages that the backup lacks. It changes nothing."""
+
+    processor: Processor
+    chain: Chain
+    read: int = 0
+    new: set[Key] = field(default_factory=set)
+    _after_backup: set[Key] = field(default_factory=set)
+
+    async def run(self, amqp_url: str, machine: str, since: datetime | None) -> bool:
+        """Read everything since a moment, or the whole journal. Return False if there is no journal."""
+        return await _read(self.processor, amqp_url, machine, since, self._handle)
+
+    async def without_outcome(self) -> int:
+        """Return how many messages came after the backup and are not in the store now."""
+
+        async def unit(tx: Transaction) -> int:
+            return sum([await inbox.find_known(tx, *key) is None for key in self._after_backup])
+
+        return await self.processor.store.read(unit)
+
+    async def _handle(self, batch: Sequence[Delivered]) -> None:
+        sent = [to_envelope(one) for one in batch if not _is_ours(one)]
+        new = {one.key for one in await self.processor.store.read(lambda tx: inbox.unknown(tx, sent))}
+        self.read += len(sent)
+        self.new |= new
+        keys = (one.key for one in sent)
+        for one in batch:
+            if not _is_ours(one):
+                if (key := next(keys)) in new and self.chain.reaches_backup:
+                    self._after_backup.add(key)
+            elif one.properties.get("type") == NOTE:
+                self.chain.add(one.body)
 
 
 @dataclass(slots=True)
 class Replay:
-    """Reads the journal up to its present end.
+    """Processes the messages of the journal that the store lacks, each at the time when it was sent.
+
+    Requests for patient data are left out: a new search would record a release that never happened.
 
     Args:
         processor: processes the messages that are new to the store.
@@ -50,11 +102,10 @@ class Replay:
     new: int = 0
     _at: datetime = field(init=False)
     """The time at which the present messages run."""
-    _place: dict[str, datetime | str | int] = field(default_factory=dict)
-    """Where the stream is read. After a lost connection, this is behind the last batch."""
-    _end: str = ""
+    _replayed: dict[Key, str] = field(default_factory=dict)
+    _left_out: dict[Key, str] = field(default_factory=dict)
+    _without_time: set[Key] = field(default_factory=set)
     _quarantine: Quarantine = field(init=False)
-    _consumer: QueueConsumer = field(init=False)
 
     def __post_init__(self) -> None:
         self._at = self.processor.clock()
@@ -66,40 +117,86 @@ class Replay:
         Raises:
             BrokerAway: RabbitMQ does not answer.
         """
-        self._end = f"{self.machine} {self.processor.clock().isoformat()}"
-        self._place["x-stream-offset"] = since or "first"
-        async with connected(self.amqp_url, 10.0) as connection, connection.channel(on_return_raises=True) as channel:
-            end = aio_pika.Message(b"", type=END, message_id=self._end, delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
-            try:
-                await channel.default_exchange.publish(end, JOURNAL)
-            except PublishError:
-                return False
-        settings = ConsumerSettings(
-            JOURNAL,
-            arguments=self._place,
-            watch_seconds=86_400,  # RabbitMQ counts no consumers of a stream
-            body_bytes_max=lambda said, key: self.processor.limits.body_bytes_max(kind_of(said, key)),
-        )
-        failures = Failures(self.processor.store, self.processor.clock, self.machine)
-        self._consumer = QueueConsumer(self.amqp_url, settings, self._handle, failures)
-        await self._consumer.run()
-        return True
+        return await _read(self.processor, self.amqp_url, self.machine, since, self._handle)
+
+    async def findings(self) -> list[Finding]:
+        """Return what was decided again, what of it did not take effect, and what was left out."""
+
+        async def not_done(tx: Transaction) -> list[str]:
+            known = [(kind, await inbox.find_known(tx, *key)) for key, kind in self._replayed.items()]
+            return [kind for kind, one in known if one is None or one.state != "done"]
+
+        lists: dict[str, Collection[str]] = {
+            "decided_again": self._replayed.values(),
+            "not_done": await self.processor.store.read(not_done),
+            "no_time": [self._replayed[key] for key in self._without_time],
+            "not_searched": self._left_out.values(),
+        }
+        return [
+            Finding(
+                code, f"{_FINDINGS[code]}: {', '.join(f'{n:,} {kind}' for kind, n in sorted(Counter(kinds).items()))}."
+            )
+            for code, kinds in lists.items()
+            if kinds
+        ]
 
     async def _handle(self, batch: Sequence[Delivered]) -> None:
-        envelopes = [to_envelope(one) for one in batch]
-        if any((one.kind, one.message_id) == (END, self._end) for one in envelopes):
-            self._consumer.stop()
-        sent = [one for one in envelopes if one.kind != END]
-        new = await self.processor.store.read(lambda tx: inbox.unknown(tx, sent))
-        for _, minute in groupby(new, lambda one: one.sent_at and one.sent_at.replace(second=0)):
-            group = list(minute)
-            self._at = self._time_of(group[-1])
-            await self._quarantine.process([Delivery(one, self.is_careful) for one in group])
+        sent = [to_envelope(one) for one in batch if not _is_ours(one)]
+        new = {one.key for one in await self.processor.store.read(lambda tx: inbox.unknown(tx, sent))}
+        for _, same_time in groupby(sent, lambda one: one.sent_at):
+            group = list(same_time)
+            self._at = self._time_of(group[0])
+            missing = [one for one in group if one.key in new]
+            self._left_out |= {one.key: shown_kind(one.kind) for one in missing if is_private(one.kind)}
+            again = [one for one in missing if not is_private(one.kind)]
+            self._replayed |= {one.key: shown_kind(one.kind) for one in again}
+            self._without_time |= {one.key for one in again if one.sent_at is None}
+            await self._quarantine.process([Delivery(one, self.is_careful) for one in again])
         self.read += len(sent)
         self.new += len(new)
-        self._place["x-stream-offset"] = batch[-1].properties["headers"]["x-stream-offset"] + 1
 
     def _time_of(self, envelope: Envelope) -> datetime:
         """Return when a message was sent. Without a time it runs with the one before it. Nobody can choose a time far away."""
         now = self.processor.clock()
         return self._at if envelope.sent_at is None else min(max(envelope.sent_at, now - _KEPT), now)
+
+
+def _is_ours(one: Delivered) -> bool:
+    """Return whether this is a note or an end mark. A sender can choose their type, but not their routing key."""
+    return one.routing_key == JOURNAL
+
+
+async def _read(
+    processor: Processor,
+    amqp_url: str,
+    machine: str,
+    since: datetime | None,
+    handle: Callable[[Sequence[Delivered]], Awaitable[None]],
+) -> bool:
+    """Hand over the journal in batches, up to its present end. Return False if there is no journal."""
+    end_id = f"{machine} {processor.clock().isoformat()}"
+    async with connected(amqp_url, 10.0) as connection, connection.channel(on_return_raises=True) as channel:
+        end = aio_pika.Message(b"", type=END, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
+        try:
+            await channel.default_exchange.publish(end, JOURNAL)
+        except PublishError:
+            return False
+    place: dict[str, datetime | str | int] = {"x-stream-offset": since or "first"}
+
+    async def handle_to_end(batch: Sequence[Delivered]) -> None:
+        await handle(batch)
+        place["x-stream-offset"] = batch[-1].properties["headers"]["x-stream-offset"] + 1  # for a new connection
+        if any(_is_ours(one) and one.properties.get("message_id") == end_id for one in batch):
+            consumer.stop()
+
+    settings = ConsumerSettings(
+        JOURNAL,
+        arguments=place,
+        watch_seconds=86_400,  # RabbitMQ counts no consumers of a stream
+        body_bytes_max=lambda said, key: (
+            2 * ROWS_BYTES_MAX if key == JOURNAL else processor.limits.body_bytes_max(kind_of(said, key))
+        ),
+    )
+    consumer = QueueConsumer(amqp_url, settings, handle_to_end, Failures(processor.store, processor.clock, machine))
+    await consumer.run()
+    return True

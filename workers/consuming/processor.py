@@ -31,6 +31,7 @@ from store.messaging import deferred, inbox
 from store.messaging.inbox import Claimed
 from workers.consuming.answers import accepted
 from workers.consuming.attempt import SERVICE_AWAY, Attempt, Dead, PreparedMessage, Wait, after_failure, reason_of
+from workers.consuming.notes import NoteWriter
 from workers.consuming.outcome_writer import OutcomeWriter, Summary, body_to_keep
 from workers.runtime import metrics
 from workers.runtime.logs import places
@@ -58,6 +59,8 @@ class Processor:
     wake: Callable[[], None] = lambda: None
     send_privately: Callable[[Envelope, str], Awaitable[None]] = _drop
     """Sends an answer that is stored nowhere (``workers.sending.private_answers``)."""
+    notes: NoteWriter | None = None
+    """Writes each commit to the journal, before its messages are answered and acknowledged."""
 
     async def process(self, attempt: Attempt) -> None:
         """Handle the messages of one attempt in one transaction. The caller acknowledges them when this returns.
@@ -125,6 +128,8 @@ class Processor:
         return asyncio.get_running_loop().run_in_executor(self.threads, function, *arguments)
 
     async def _commit(self, attempt: Attempt, messages: Sequence[PreparedMessage]) -> None:
+        if self.notes is not None:
+            await self.notes.catch_up()
         now = self.clock()
         with metrics.BATCH_SECONDS.time():
             summary = await self.store.write(lambda tx: self.write_outcomes(tx, attempt, messages, now))
@@ -133,6 +138,8 @@ class Processor:
             metrics.observe_waits((one.envelope.sent_at for one in messages), self.clock())
         # This writes the log after the acknowledgement, which needs several turns of the loop.
         asyncio.get_running_loop().call_later(0.002, _log_outcomes, summary)
+        if self.notes is not None:
+            await self.notes.flush()
         if summary.has_new_work:
             self.wake()
         if summary.private_answers:  # together, so that they wait for the store only once

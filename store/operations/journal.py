@@ -1,0 +1,76 @@
+"""Store the notes that wait for the journal, the newest note, and what a recovery could not restore."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from store.contract import Transaction, as_text, moment_or_none, text_or_none
+
+
+@dataclass(frozen=True, slots=True)
+class Head:
+    """The newest note. ``format`` is the number of migrations for which rows are captured, or 0 if none are."""
+
+    note_no: int = 0
+    note_id: str = ""
+    noted_at: datetime | None = None
+    format: int = 0
+    migrations: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """Something that a recovery could not restore. The text has no personal data."""
+
+    code: str
+    text: str
+
+
+async def head(tx: Transaction, *, lock: bool = False) -> Head:
+    """Return the newest note. A backup of release 0.1.0 has none."""
+    if not lock and await tx.row("age.has_table", name="journal_head") is None:
+        return Head()
+    [(no, note_id, noted_at, format_, migrations)] = await tx.rows("journal.lock_head" if lock else "journal.head")
+    return Head(no, note_id, moment_or_none(noted_at), format_, migrations)
+
+
+async def move_head(tx: Transaction, to: Head) -> None:
+    """Store which note is the newest."""
+    noted_at = text_or_none(to.noted_at)
+    await tx.run("journal.move_head", note_no=to.note_no, note_id=to.note_id, noted_at=noted_at, format=to.format)
+
+
+async def has_work(tx: Transaction, confirmed: int) -> bool:
+    """Return whether there are changes without a note, or notes after this one."""
+    return await tx.row("journal.has_work", confirmed=confirmed) is not None
+
+
+async def add_note(tx: Transaction, no: int, box: bytes) -> None:
+    """Keep a note until the journal has it."""
+    await tx.run("journal.add_note", no=no, box=box)
+
+
+async def notes(tx: Transaction) -> list[tuple[int, bytes]]:
+    """Return the kept notes with their numbers, oldest first."""
+    return [(row["no"], row["box"]) for row in await tx.rows("journal.notes")]
+
+
+async def forget_notes(tx: Transaction, confirmed: int) -> None:
+    """Delete the notes up to this number."""
+    await tx.run("journal.forget_notes", confirmed=confirmed)
+
+
+async def add_finding(tx: Transaction, finding: Finding, now: datetime) -> None:
+    """Store a finding for the operators."""
+    await tx.run("journal.add_finding", code=finding.code, text=finding.text, found_at=as_text(now))
+
+
+async def open_findings(tx: Transaction) -> list[Finding]:
+    """Return the findings that no operator has checked."""
+    return [Finding(*row) for row in await tx.rows("journal.open_findings")]
+
+
+async def check_findings(tx: Transaction, now: datetime) -> int:
+    """Store that an operator has dealt with all findings. Return how many were open."""
+    return await tx.run("journal.check_findings", checked_at=as_text(now))

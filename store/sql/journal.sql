@@ -1,0 +1,57 @@
+-- name: head
+SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head
+
+-- name: lock_head sqlite
+SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head
+
+-- name: lock_head postgres
+-- Only one process at a time makes notes.
+SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head FOR UPDATE
+
+-- name: move_head
+UPDATE journal_head SET note_no = :note_no, note_id = :note_id, noted_at = :noted_at, format = :format
+
+-- name: has_work
+-- Returns a row if the journal may lack something.
+SELECT 1 AS found WHERE EXISTS (SELECT 1 FROM journal_changes) OR EXISTS (SELECT 1 FROM journal_notes WHERE no > :confirmed)
+
+-- name: take_changes
+DELETE FROM journal_changes WHERE no IN (SELECT no FROM journal_changes ORDER BY no LIMIT :most) RETURNING no, change
+
+-- name: forget_changes
+DELETE FROM journal_changes
+
+-- name: add_note
+INSERT INTO journal_notes (no, box) VALUES (:no, :box)
+
+-- name: notes
+SELECT no, box FROM journal_notes ORDER BY no
+
+-- name: forget_notes
+DELETE FROM journal_notes WHERE no <= :confirmed
+
+-- name: columns sqlite
+-- The stored columns of all tables. The key is the primary key, or else the columns of the table's unique index.
+SELECT t.name AS of_table, c.name, c.type, 0 AS is_identity,
+       CASE WHEN EXISTS (SELECT 1 FROM pragma_table_info(t.name) WHERE pk > 0) THEN c.pk > 0
+            ELSE c.name IN (SELECT i.name FROM pragma_index_list(t.name) AS l, pragma_index_info(l.name) AS i WHERE l."unique")
+       END AS is_key
+FROM sqlite_master AS t, pragma_table_info(t.name) AS c WHERE t.type = 'table' ORDER BY t.name, c.cid
+
+-- name: columns postgres
+SELECT t.relname AS of_table, c.attname AS name, format_type(c.atttypid, NULL) AS type, c.attidentity <> '' AS is_identity,
+       c.attnum = ANY (CAST((SELECT indkey FROM pg_index WHERE indrelid = t.oid AND indisunique
+                             ORDER BY indisprimary DESC LIMIT 1) AS smallint[])) AS is_key
+FROM pg_class AS t JOIN pg_attribute AS c ON c.attrelid = t.oid
+WHERE t.relkind = 'r' AND pg_table_is_visible(t.oid) AND t.relnamespace <> CAST('pg_catalog' AS regnamespace)
+  AND c.attnum > 0 AND NOT c.attisdropped AND c.attgenerated = ''
+ORDER BY t.relname, c.attnum
+
+-- name: add_finding
+INSERT INTO recovery_findings (code, text, found_at) VALUES (:code, :text, :found_at)
+
+-- name: open_findings
+SELECT code, text FROM recovery_findings WHERE checked_at IS NULL GROUP BY code, text ORDER BY min(no)
+
+-- name: check_findings
+UPDATE recovery_findings SET checked_at = :checked_at WHERE checked_at IS NULL
