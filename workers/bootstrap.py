@@ -38,6 +38,7 @@ from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
 from workers.consuming.queue_consumer import ConsumerSettings, Handle, QueueConsumer
 from workers.factory import management_of, now, open_store, programme_of, renderer_of, transport_of, use_patient_secret
+from workers.key_uses import warn_of_missing_keys
 from workers.runtime.heartbeat import BEAT_SECONDS, Heartbeat
 from workers.runtime.process import Watchdog, migrated
 from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped, wait_for_any
@@ -130,6 +131,7 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
 
 async def _load_secrets(settings: Settings, store: Store) -> None:
     await use_patient_secret(store)
+    await warn_of_missing_keys(store, settings)
     keys = settings.keys_of_audit()
     if keys.first_id:
         await store.write(lambda tx: audit.begin_key(tx, now=now(), keys=keys))
