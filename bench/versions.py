@@ -18,11 +18,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from dataclasses import dataclass
 from datetime import date, timedelta
+from functools import partial
+from itertools import islice
 from pathlib import Path
 
-from bench.load import FILE_KIND, FILE_QUEUE, dea_number, file_bodies, fill, made_at
+from bench.load import FILE_KIND, FILE_QUEUE, RECORD_KIND, dea_number, file_bodies, fill, made_at, record_bodies
 from bench.stage import Stage, cpu_seconds
 from bench.state import person
+from messages.envelope import JSON
 from messages.history import Criteria
 from store.contract import Store
 from store.postgres import PostgresStore
@@ -31,7 +34,7 @@ from tests.helpers.asap_writer import Dispensing, write_transaction
 from tests.helpers.databases import rows
 from tests.helpers.people import open_account
 from tests.helpers.postgres import own_database
-from workers.client import Publisher
+from workers.client import Publisher, new_message_id
 from workers.factory import now, open_store
 from workers.history_client import HistoryClient
 from workers.local.private import private_node
@@ -41,6 +44,8 @@ from workers.settings import load_settings
 _ROUNDS, _FILES, _RECORDS = 5, 40, 500
 _PEOPLE, _MONTHS, _DOCTORS = 100, 10, 50
 """The patients of one round. Each has three drugs a month, which makes 30 fills."""
+_SINGLES = ((500, 1000), (1, 50))
+"""How many single records are on their way at once, and how many make a round."""
 _MONTHLY = (products.MORPHINE_ER_30, products.OXYCODONE_5, products.ALPRAZOLAM_HALF)
 _SESSIONS = """SELECT pid FROM pg_stat_activity
     WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_type = 'client backend'"""
@@ -75,7 +80,9 @@ Work = Callable[[Version, int], Awaitable[int]]
 
 
 @asynccontextmanager
-async def _running(stage: Stage, code: str, server: str | None, drugs: Path, *roles: str) -> AsyncIterator[Version]:
+async def _running(
+    stage: Stage, code: str, server: str | None, drugs: Path, *roles: str, journal: bool = False
+) -> AsyncIterator[Version]:
     """Run a version with a new store, into which it has loaded the drugs."""
     stage.stores += 1
     async with AsyncExitStack() as stack:
@@ -84,7 +91,9 @@ async def _running(stage: Stage, code: str, server: str | None, drugs: Path, *ro
             where = await stack.enter_async_context(own_database(server, f"{stage.folder.name}-{stage.stores}"))
         version = {"PYTHONPATH": code, "PYTHONSAFEPATH": "1", "PMP_REPORT_KEYS": _KEYS}
         load = ("drugs", "load", drugs / "product.txt", drugs / "package.txt")
-        for command in (("topology", "declare"), ("migrate",), load):
+        declare = ("topology", "declare", "--journal") if journal else ("topology", "declare")
+        version |= {"PMP_SEALING_KEYS": _KEYS} if journal else {}
+        for command in (declare, ("migrate",), load):
             await asyncio.to_thread(subprocess.check_output, (_PMP, *command), env=stage.environment(where) | version)
         worker = stack.enter_context(stage.process("bench.worker", where, *roles, **version))
         await stage.consumed(FILE_QUEUE, worker)
@@ -133,6 +142,20 @@ async def _answer(version: Version, round_no: int) -> int:
     return _PEOPLE
 
 
+async def _send_singly(bodies: Sequence[bytes], at_once: int, version: Version, round_no: int) -> int:
+    """Send a round of records, each in its own message. So many are sent at once, and the next when those are stored."""
+    size = len(bodies) // _ROUNDS
+    [(stored,)] = await rows(version.store, "SELECT count(*) FROM inbox")
+    async with Publisher(version.stage.amqp_url, app_id="bench") as gateway, asyncio.timeout(600):
+        send = partial(gateway.publish_body, RECORD_KIND, content_type=JSON, reply_to="bench")
+        for first in range(round_no * size, (round_no + 1) * size, at_once):
+            await asyncio.gather(*(send(one, message_id=new_message_id()) for one in bodies[first : first + at_once]))
+            stored += at_once
+            while await rows(version.store, "SELECT count(*) FROM inbox WHERE state = 'done'") != [(stored,)]:
+                await asyncio.sleep(0.02)
+    return size
+
+
 async def _measure(title: str, versions: Sequence[Version], work: Work) -> None:
     """Print how much work each version does in a second of processor time."""
 
@@ -169,6 +192,17 @@ async def _compare(stages: Sequence[tuple[Stage, str]], server: str | None, drug
         await _measure(f"{engine}, histories answered", versions, _answer)
 
 
+async def _compare_with_journal(stages: Sequence[tuple[Stage, str]], server: str | None, drugs: Path) -> None:
+    engine = "PostgreSQL" if server else "SQLite"
+    bodies = iter(record_bodies(_ROUNDS * sum(size for _, size in _SINGLES)))
+    async with AsyncExitStack() as stack:
+        running = (_running(*one, server, drugs, "worker", journal=True) for one in stages)
+        versions = await asyncio.gather(*map(stack.enter_async_context, running))
+        for at_once, size in _SINGLES:
+            work = partial(_send_singly, list(islice(bodies, _ROUNDS * size)), at_once)
+            await _measure(f"{engine}, single records stored, {at_once} at once", versions, work)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.versions", description=__doc__)
     parser.add_argument("folder", help="the other version, for example from `git worktree add`")
@@ -176,6 +210,7 @@ def main() -> None:
         "--drugs", type=Path, default=Path(products.__file__).with_name("fda"),
         help="a folder with the FDA's product.txt and package.txt; by default, a few of their rows",
     )  # fmt: skip
+    parser.add_argument("--journal", action="store_true", help="instead compare single messages, with the journal on")
     given, stages = parser.parse_args(), []
     if not Path(given.folder, "bench", "worker.py").is_file():  # Python would silently import this version instead.
         parser.error("The folder does not contain a version of this project.")
@@ -185,7 +220,7 @@ def main() -> None:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pmp-bench-")))
             stages.append((Stage(broker.amqp_url, broker.management_url or "", folder), code))
         for server in (None, stack.enter_context(private_node("private-postgres", print)).facts["url"]):
-            asyncio.run(_compare(stages, server, given.drugs))
+            asyncio.run((_compare_with_journal if given.journal else _compare)(stages, server, given.drugs))
 
 
 if __name__ == "__main__":
