@@ -10,7 +10,7 @@ from tests.fault.load import each_once, publish, tickets
 from tests.helpers.site import site_on
 from workers import factory
 from workers.broker.declare import changes, declare
-from workers.broker.topology import plan
+from workers.broker.topology import JOURNAL, plan
 from workers.local.rabbitmq import Broker
 
 
@@ -50,5 +50,45 @@ async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_
         assert [number for number, _ in again] == [number for number, _ in opened]
         assert again[-1][1] <= opened[-1][1], "a ticket keeps the time when it was sent"
         assert len(list((tmp_path / "mail").iterdir())) == mails
+    finally:
+        await site.stop_all()
+
+
+async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
+    rabbitmq: Broker, amqp_url: str, tmp_path: Path
+) -> None:
+    """The journal is deleted after the backup, and later declared again. Neither time may the recovery end with 0."""
+    site, load = site_on(rabbitmq, amqp_url, tmp_path), tickets(4)
+    management = factory.management_of(site.settings())
+    await declare(site.amqp_url, management, plan(), journal=True)
+    backup, database = tmp_path / "night.db", Path(site.store)
+
+    async def recovered(name: str) -> tuple[int, list[str]]:
+        site.store = str(shutil.copy(backup, tmp_path / name))
+        code, told = await site.pmp("recover", "--json")
+        site.store = str(database)
+        return code, [one["code"] for one in json.loads(told)["findings"]]
+
+    try:
+        first = await site.start("worker")
+        await publish(site.amqp_url, load[:1])
+        await each_once(site, load[:1])
+        assert (await site.pmp("backup", str(backup)))[0] == 0
+        for number in (2, 3):  # the database keeps its newest note, and would publish it again
+            await publish(site.amqp_url, load[number - 1 : number])
+            await each_once(site, load[:number])
+        assert await site.stop(first) == 0
+        await management.ask("DELETE", f"queues/{management.vhost}/{JOURNAL}")
+
+        assert await recovered("without.db") == (1, ["no_journal"])
+
+        await declare(site.amqp_url, management, plan(), journal=True)
+        second = await site.start("worker")
+        await publish(site.amqp_url, load[3:])
+        await each_once(site, load)
+        assert await site.stop(second) == 0
+
+        code, findings = await recovered("late.db")
+        assert (code, "gap" in findings) == (1, True)
     finally:
         await site.stop_all()

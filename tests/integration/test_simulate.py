@@ -31,12 +31,21 @@ RULES = {
 }
 BY_PLACE = ("rule 27", "rule 47", "rule 38", "rule 60")
 """Their counts hold rows, lines and bytes of the place, not of the month alone."""
+RECOVERED = {"messages that only the journal had (pmp recover)"} | {
+    f"recovered {table}"
+    for table in ("accounts", "password_resets", "address_changes", "delegate_links", "patient_links", "patient_proposals",
+                  "history_releases", "history_copies", "reviews", "dispensations")
+}  # fmt: skip
 
 
 async def test_a_week_and_a_day_are_as_the_rules_want_them(rabbitmq: Broker, tmp_path: Path) -> None:
-    """The command plays eight days through RabbitMQ. Every check agrees, and the important ones have compared something."""
+    """The command plays eight days through RabbitMQ, and then the recovery drill.
+
+    Every check agrees, and the important ones have compared something.
+    """
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "tests.simulation", "--days", str(DAYS), "--folder", str(tmp_path / "month"), "--json",
+        "--drill",
         env=os.environ | {"PMP_AMQP_URL": rabbitmq.amqp_url, "PMP_MANAGEMENT_URL": rabbitmq.management_url or ""},
         stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
     )  # fmt: skip
@@ -52,24 +61,27 @@ async def test_a_week_and_a_day_are_as_the_rules_want_them(rabbitmq: Broker, tmp
         one["counted"] for one in output["checks"] if one["rule"] in ("rule 27", "rule 38", "rule 48", "rule 60")
     )
     assert output["messages"]["approval.administrator_decided"].keys() >= {"done", "refused", "dead"}
+    assert {one["what"] for one in output["checks"] if one["counted"]} >= RECOVERED
 
 
 async def test_on_postgresql_the_same_checks_hold(
     rabbitmq: Broker, postgres: Database, say: Say, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, two_days: Result
 ) -> None:
-    """The same two days on PostgreSQL: the same checks with the same counts, no difference, and no database left behind."""
+    """The same two days on PostgreSQL: the same checks with the same counts, a recovery, and no database left behind."""
     monkeypatch.setenv("PMP_TEST_POSTGRES_URL", postgres.url)
     settings = load_settings(amqp_url=rabbitmq.amqp_url, management_url=rabbitmq.management_url or "")
     log = tmp_path / "on-postgres" / "simulation.log"
     log.parent.mkdir()
     log.touch()
 
-    result = await simulate(settings, say, log=log, days=2, seed=7, postgres=True)
+    result = await simulate(settings, say, log=log, days=2, seed=7, postgres=True, drill=True)
 
     assert [(one.what, one.against) for one in result.checks if not one.holds] == []
-    counted = {one.what: one.counted for one in result.checks if one.rule not in BY_PLACE}
+    assert {one.what for one in result.checks if one.counted} >= RECOVERED
+    month = [one for one in result.checks if one.rule != "drill"]
+    counted = {one.what: one.counted for one in month if one.rule not in BY_PLACE}
     assert counted == {one.what: one.counted for one in two_days.checks if one.rule not in BY_PLACE}
-    assert {one.what.split()[0] for one in result.checks} == {one.what.split()[0] for one in two_days.checks}
+    assert {one.what.split()[0] for one in month} == {one.what.split()[0] for one in two_days.checks}
     assert not (log.parent / "pmp.db").exists()
     connection = await asyncpg.connect(postgres.url)
     try:

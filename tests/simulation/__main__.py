@@ -28,6 +28,7 @@ async def simulate(
         ".local/simulation"
     ),
     postgres: Annotated[bool, Parameter(help="Use PostgreSQL instead of SQLite.", negative=())] = False,
+    drill: Annotated[bool, Parameter(help="Also lose the database and recover it.", negative=())] = False,
     json: AsJson = False,
 ) -> int:
     """Play a month of a small state with a real RabbitMQ, and compare the result with a simple model of the rules.
@@ -37,6 +38,9 @@ async def simulate(
 
     With --postgres the data is in a new PostgreSQL database, which is deleted at the end. The server is the one in
     PMP_TEST_POSTGRES_URL, one in Docker, or a private one.
+
+    With --drill the database is backed up on one of the last days. One more day with histories and merges follows the month. Then
+    the backup is restored, `pmp recover` runs, and each table is compared with the lost one.
     """
     if folder.exists() and not (folder / _LOG).is_file() and (not folder.is_dir() or any(folder.iterdir())):
         raise WrongUse(f"--folder is emptied first, but {folder} has files of something else: name another folder.")
@@ -46,7 +50,7 @@ async def simulate(
         logs.configure(logging.INFO, to=log)
         with progress_bar("The days pass", quiet=json):
             result = await simulation.simulate(
-                settings, hint, log=folder / _LOG, days=days, seed=seed, postgres=postgres
+                settings, hint, log=folder / _LOG, days=days, seed=seed, postgres=postgres, drill=drill
             )
     if json:
         print_json(report(result))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -22,10 +22,14 @@ class Played:
     sent: list[SentMessage] = field(default_factory=list)
 
 
-async def play(stage: Stage, script: Script) -> Played:
-    """Publish everything at its moment, and run every sweep at its hour."""
+async def play(
+    stage: Stage, script: Script, before: Callable[[Stage, datetime], Awaitable[None]] | None = None
+) -> Played:
+    """Publish everything at its moment, and run every sweep at its hour. ``before`` is called before each moment."""
     played = Played()
     for at, all_sent in _timeline(script):
+        if before is not None:
+            await before(stage, at)
         if all_sent is None:
             await stage.look(at)
             played.month.look(at)

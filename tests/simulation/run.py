@@ -8,7 +8,7 @@ import os
 from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 
@@ -23,6 +23,8 @@ from store.operations import audit, overview
 from tests.helpers.every_row import Tables, every_row
 from tests.helpers.postgres import own_database, postgres_server
 from tests.simulation.checks import Check
+from tests.simulation.drill.day import Day
+from tests.simulation.drill.drill import drill_of
 from tests.simulation.judge import FULL_DAYS, every_kind, judge
 from tests.simulation.place import month_settings, own_vhost
 from tests.simulation.play import Played, play
@@ -51,7 +53,9 @@ class Result:
         return all(check.holds for check in self.checks)
 
 
-async def simulate(settings: Settings, say: Say, *, log: Path, days: int, seed: int, postgres: bool = False) -> Result:
+async def simulate(
+    settings: Settings, say: Say, *, log: Path, days: int, seed: int, postgres: bool = False, drill: bool = False
+) -> Result:
     """Play the days, and compare the result with the model.
 
     Args:
@@ -61,6 +65,7 @@ async def simulate(settings: Settings, say: Say, *, log: Path, days: int, seed: 
         days: how many.
         seed: another seed gives other people and events.
         postgres: use a new PostgreSQL database instead of a SQLite file.
+        drill: also play one more day, lose the database, and recover it from a backup and the journal.
     """
     script, cast = expect(days, seed)
     use_secret("")  # the model needs the ids before there is a store
@@ -77,11 +82,18 @@ async def simulate(settings: Settings, say: Say, *, log: Path, days: int, seed: 
             own = own.model_copy(update={"store": SecretStr(url)})
         site = await stack.enter_async_context(prepared(own, say, local=log.parent))
         senders = await stack.enter_async_context(senders_of(site, ids))
-        scene = await stack.enter_async_context(stage(site, senders, script.in_order()[0][0]))
-        await load_drugs(scene.store, scene.clock.now)
-        played = await play(scene, script)
-        say("The last day is over. Now the result is compared with a simple model of the rules.")
-        return await _judged(scene, played, cast, days=days, log=log)
+        rehearsal = await stack.enter_async_context(drill_of(site, days, seed)) if drill else None
+        async with stage(site, senders, script.in_order()[0][0]) as scene:
+            await scene.store.write(lambda tx: tx.run("patients.propose_secret", secret=""))  # the model's
+            await load_drugs(scene.store, scene.clock.now)
+            played = await play(scene, script, rehearsal.before if rehearsal else None)
+            say("The last day is over. Now the result is compared with a simple model of the rules.")
+            result = await _judged(scene, played, cast, days=days, log=log)
+            if rehearsal is None:
+                return result
+            say(f"One more day passes. Then the database is lost. The backup is of {rehearsal.backup_at:%B %d}.")
+            day = await Day(scene, script, cast).play()
+        return replace(result, checks=(*result.checks, day, *await rehearsal.recover(scene.clock.now)))
 
 
 @asynccontextmanager

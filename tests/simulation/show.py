@@ -15,6 +15,7 @@ OUTCOMES = ("done", "refused", "waiting", "dead")
 GROUPS = {
     "notices ": "e-mails: the right ones, on the right day, to the right people",
     "administrators' list": "the administrators' daily e-mail: headings and numbers of lines",
+    "recovered ": "rows that are the same after the recovery",
 }
 """Checks with these beginnings are shown as one line."""
 SHOWN_DIFFERENCES = 20
@@ -84,5 +85,8 @@ def _grouped(checks: tuple[Check, ...]) -> Iterator[Check]:
     """Join the checks of a group to one."""
     for beginning, what in GROUPS.items():
         group = [one for one in checks if one.what.startswith(beginning)]
-        yield Check("", what, sum(one.counted for one in group), tuple(line for one in group for line in one.against))
+        if group:
+            yield Check(
+                "", what, sum(one.counted for one in group), tuple(line for one in group for line in one.against)
+            )
     yield from (one for one in checks if not one.what.startswith(tuple(GROUPS)))

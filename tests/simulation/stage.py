@@ -23,13 +23,16 @@ from tests.helpers.contexts import QUICK_HASHER
 from tests.simulation.senders import Senders
 from tests.simulation.sent import SentMessage
 from workers import bootstrap, factory
+from workers.broker.journal_notes import JournalNotes
 from workers.consuming.deferred import DeferredProcessor
+from workers.consuming.notes import NoteWriter
 from workers.consuming.processor import Processor
 from workers.runtime.process import Watchdog
 from workers.runtime.service_loop import WakeSignal
 from workers.scheduling.projection import TreatmentsProjection
 from workers.scheduling.scheduler import Scheduler
 from workers.sending.mail import MailSender
+from workers.sending.private_answers import PrivateAnswers
 from workers.sending.publish import OutboxPublisher
 from workers.settings import Settings
 
@@ -120,7 +123,15 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
         clock, wake_signal = Clock(begins_at), WakeSignal()
         programme = replace(factory.programme_of(site), vault=Vault(site.private_keys(), hasher=QUICK_HASHER))
         limits = Limits(json_bytes_max=site.json_bytes_max, file_bytes_max=site.file_bytes_max)
-        processor = Processor(store, programme, clock, threads, limits, wake_signal.send)
+        private_answers = PrivateAnswers(site.amqp_url.get_secret_value())
+        stack.push_async_callback(private_answers.close)
+        journal = JournalNotes(site.amqp_url.get_secret_value())
+        stack.push_async_callback(journal.close)
+        notes = NoteWriter(store, site.private_keys(), clock, journal.send)
+        await notes.flush()
+        processor = Processor(
+            store, programme, clock, threads, limits, wake_signal.send, private_answers.send, notes=notes
+        )
         consumers = bootstrap.consumers_of(site, processor, stack.enter_context(Watchdog(site.handler_seconds)))
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
         stack.push_async_callback(_ended, tasks, consumers)
@@ -141,6 +152,7 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
             mail, publish, DeferredProcessor(processor, site.lease_seconds),
             lambda: next((one.exception() for one in tasks if one.done() and not one.cancelled()), None),
         )  # fmt: skip
+        await notes.run_once()  # a process does this all the time, for the work of sweeps and relays
 
 
 async def _taken(tx: Transaction) -> int:
