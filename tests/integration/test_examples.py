@@ -17,13 +17,17 @@ __all__ = ["client", "site"]  # fixtures
 
 FILE = "messages/samples/dispensation.file_submitted.dat"
 LAST_YEAR = now().year - 1  # The sample's fills get this year, because the history covers only two years.
+HISTORY = (  # This site has no drug table.
+    "complete\nCaution: Unknown drug in fill 1. It may be an opioid or any other controlled drug. Ask the pharmacy.\n"
+    f"{LAST_YEAR}-06-11  00093005801"
+)
 EXAMPLES = [
     ([sys.executable, "examples/open_ticket.py"], "accepted {'number': 'T20"),
     (["python3", "examples/send_file.py", FILE], "accepted"),
     (["node", "examples/register.mjs"], "accepted"),
     (["java", "examples/SendFile.java", FILE], '200 {"status":"accepted"'),
     (["php", "examples/open_ticket.php"], "accepted T20"),
-    (["php", "examples/history.php", "Alder", "Robin", "1980-02-14"], f"complete\n{LAST_YEAR}-06-11  00093005801"),
+    (["php", "examples/history.php", "Alder", "Robin", "1980-02-14"], HISTORY),
     (["node", "examples/lists.mjs", "open_tickets", "administrator", "administrators@example.org"], "{\n  ticket_id:"),
 ]
 
