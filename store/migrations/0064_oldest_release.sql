@@ -4,4 +4,4 @@ CREATE TABLE oldest_release (
     version TEXT NOT NULL
 );
 
-INSERT INTO oldest_release (place, version) VALUES (1, '0.1.0');
+INSERT INTO oldest_release (place, version) VALUES (1, '0.2.0');
