@@ -122,11 +122,16 @@ async def reason_to_wait(tx: Transaction, seq: int) -> Row | None:
     return await tx.row("deferred.of_message", seq=seq)
 
 
-async def first_waiting(tx: Transaction, prerequisites: Collection[str]) -> dict[str, int]:
-    """Return the first message that waits for each prerequisite, if its messages must keep their order."""
+async def first_waiting(tx: Transaction, prerequisites: Collection[str], *, lock: bool = False) -> dict[str, int]:
+    """Return the first message that waits for each prerequisite, if its messages must keep their order.
+
+    A transaction that may put a message behind it needs ``lock``.
+    """
     if not prerequisites:
         return {}
-    rows = await tx.rows("deferred.lines", things=json.dumps(sorted(prerequisites)))
+    rows = await tx.rows(
+        "deferred.lines_locked" if lock else "deferred.lines", things=json.dumps(sorted(prerequisites))
+    )
     return {row["waits_for"]: row["first"] for row in rows}
 
 

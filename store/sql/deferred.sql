@@ -68,6 +68,15 @@ SELECT waits_for, min(seq) AS first FROM deferred
 WHERE in_line = 1 AND waits_for IN (SELECT value FROM json_each(:things)) GROUP BY waits_for
 
 -- name: lines postgres
+SELECT waits_for, min(seq) AS first FROM deferred
+WHERE in_line = 1 AND waits_for IN (SELECT jsonb_array_elements_text(CAST(:things AS jsonb))) GROUP BY waits_for
+
+-- name: lines_locked sqlite
+-- SQLite has one writer, so it needs no lock.
+SELECT waits_for, min(seq) AS first FROM deferred
+WHERE in_line = 1 AND waits_for IN (SELECT value FROM json_each(:things)) GROUP BY waits_for
+
+-- name: lines_locked postgres
 -- The lock keeps the first one in line until the new message stands behind it. So its end makes the new one due.
 SELECT head.waits_for, head.seq AS first FROM jsonb_array_elements_text(CAST(:things AS jsonb)) AS asked (thing), LATERAL (
     SELECT waits_for, seq FROM deferred WHERE waits_for = asked.thing AND in_line = 1 ORDER BY seq LIMIT 1 FOR UPDATE) AS head

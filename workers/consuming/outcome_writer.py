@@ -68,7 +68,9 @@ class OutcomeWriter:
         """Bring new messages to their outcomes, in order. Neighbours of the same kind share one call of their handler."""
         if self.anyone_waits and self.attempt.deferred is None:
             prerequisites = {one.message.prerequisite for _, one in messages if one.message is not None}
-            self._first_waiting = await deferred.first_waiting(self.tx, {one for one in prerequisites if one})
+            self._first_waiting = await deferred.first_waiting(
+                self.tx, {one for one in prerequisites if one}, lock=True
+            )
         for (kind, is_decided), group in groupby(
             messages, lambda pair: (pair[1].envelope.kind, bool(pair[1].decision))
         ):

@@ -131,7 +131,7 @@ async def test_a_message_that_gets_in_line_as_the_one_before_it_ends_is_due(benc
     (first,) = await store.write(lease)
 
     async def get_in_line(tx):
-        assert await deferred.first_waiting(tx, ["ticket 1"]) == {"ticket 1": first.seq}
+        assert await deferred.first_waiting(tx, ["ticket 1"], lock=True) == {"ticket 1": first.seq}
         ending = asyncio.create_task(store.write(lambda tx: deferred.remove(tx, first)))
         waits = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
         while not ending.done() and not await other.fetchval(waits):
