@@ -29,6 +29,7 @@ async def simulate(
         ".local/simulation"
     ),
     postgres: Annotated[bool, Parameter(help="Use PostgreSQL instead of SQLite.", negative=())] = False,
+    drill: Annotated[bool, Parameter(help="Also lose the database and recover it.", negative=())] = False,
     json: AsJson = False,
 ) -> int:
     """Play a month of a small state, as `make simulate` does. It needs a checkout.
@@ -36,7 +37,7 @@ async def simulate(
     Exit code 1: the result differs from a simple model of the rules.
     """
     play = _command("tests.simulation.__main__", "simulate")
-    return await play(days=days, seed=seed, folder=folder, postgres=postgres, json=json)
+    return await play(days=days, seed=seed, folder=folder, postgres=postgres, drill=drill, json=json)
 
 
 def _command(module: str, name: str) -> Callable[..., Awaitable[int]]:

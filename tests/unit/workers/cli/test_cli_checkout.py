@@ -27,10 +27,10 @@ def test_options_defaults_and_exit_code_are_those_of_the_targets(pmp, monkeypatc
 
     monkeypatch.setattr("tests.simulation.__main__.simulate", played)
     monkeypatch.setattr("tests.simulation.demo.__main__.demo", played)
-    flags = "--days 2 --seed 7 --folder here --postgres --json".split()
+    flags = "--days 2 --seed 7 --folder here --postgres --drill --json".split()
     assert [pmp(*argv)[0] for argv in (["demo"], ["simulate"], ["simulate", *flags])] == [1, 1, 1]
     assert calls == [
         {},
         {name: one.default for name, one in inspect.signature(simulate).parameters.items()},
-        {"days": 2, "seed": 7, "folder": Path("here"), "postgres": True, "json": True},
+        {"days": 2, "seed": 7, "folder": Path("here"), "postgres": True, "drill": True, "json": True},
     ]
