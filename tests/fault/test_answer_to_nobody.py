@@ -103,8 +103,8 @@ async def test_an_event_that_cannot_be_written_to_the_line_holds_up_no_other(fil
     with closing(sqlite3.connect(file_site.store, timeout=10)) as connection, connection:
         connection.execute(
             "INSERT INTO outbox (channel, name, destination, facts, state, attempts, created_at, due_at)"
-            " SELECT channel, name, ?, facts, state, attempts, created_at, '2026' FROM outbox WHERE channel = 'event'",
-            ("x" * 300,),
+            " SELECT channel, name, ?, facts, state, attempts, created_at, ? FROM outbox WHERE channel = 'event'",
+            ("x" * 300, "2026-01-01T00:00:00.000000Z"),
         )
     await file_site.start("relay")
     await until(

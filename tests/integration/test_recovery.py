@@ -90,5 +90,9 @@ async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
 
         code, findings = await recovered("late.db")
         assert (code, "gap" in findings) == (1, True)
+
+        site.store = str(tmp_path / "late.db")
+        code, told = await site.pmp("recover", "--checked", "Repeated by hand", "--json")
+        assert (code, json.loads(told)) == (0, {"checked": len(findings)})
     finally:
         await site.stop_all()
