@@ -21,7 +21,7 @@ OUTCOMES = (
     ("dead", "Its sender is unknown. An operator decides what to do."),
 )
 SHOWN_MAIL = "registration.approved"
-SHOWN_LINES, HISTORY_LINES = 5, 8
+SHOWN_LINES, HISTORY_LINES = 5, 9
 SHOWN_DIFFERENCES = 10
 
 
