@@ -1,5 +1,6 @@
 """Read what each release promised. A folder such as ``0.1.0`` was written once, from the code of that release.
 
+A folder holds only what its release added or changed.
 Never edit these files. If a test here fails, bring the old name or form back. A new name needs no entry.
 """
 
@@ -8,7 +9,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-RELEASES = sorted(Path(__file__).parent.glob("[0-9]*.*.*"))
+RELEASES = sorted(Path(__file__).parent.glob("[0-9]*.*.*"), key=lambda one: [*map(int, one.name.split("."))])
 
 
 def lines(name):
@@ -17,5 +18,6 @@ def lines(name):
 
 
 def document(release, name):
-    """Return a JSON file of one release."""
-    return json.loads((release / name).read_text("utf-8"))
+    """Return a release's schemas by name, with those that it kept from earlier releases."""
+    files = [one / name for one in RELEASES[: RELEASES.index(release) + 1]]
+    return {key: schema for file in files for key, schema in json.loads(file.read_text("utf-8")).items()}

@@ -40,10 +40,31 @@ def parts_of_answers(schemas):
     return found
 
 
+def list_names(schemas, model):
+    return schemas[model]["properties"]["list"]["enum"]
+
+
+def without_new_lists(released, today):
+    """Return today's schemas without the lists that a released client cannot ask for, and without their rows.
+
+    A page names the list that was asked for. That a released list keeps its sort of row is checked on real pages.
+    """
+    new = set(list_names(today, "ListRequested")) - set(list_names(released, "ListRequested"))
+    if not new:
+        return today
+    page = copy.deepcopy(today["ListPage"])
+    names, rows = page["properties"]["list"], page["properties"]["items"]["items"]
+    names["enum"] = [name for name in names["enum"] if name not in new]
+    rows["anyOf"] = [
+        row for row in rows["anyOf"] if row in released["ListPage"]["properties"]["items"]["items"]["anyOf"]
+    ]
+    return today | {"ListPage": page}
+
+
 def unreadable(released, today):
     """Return what today's answers may contain and released schemas refuse. Here we are the sender, so the sides are swapped."""
     names = [name for name in parts_of_answers(released) if name in today]
-    return sorted(set(breaking_changes(today, released, names)))
+    return sorted(set(breaking_changes(without_new_lists(released, today), released, names)))
 
 
 @pytest.fixture
@@ -73,7 +94,11 @@ def answer_keys(answered):
 def test_real_answers_fit_the_released_schemas_and_keep_their_keys(answered):
     for release in RELEASES:
         schemas = document(release, "schemas.json") | document(release, "events.json")
-        found = [fault for name, _, answer in answered if name in schemas for fault in faults(schemas, name, answer)]
+        lists = list_names(schemas, "ListRequested")
+        known = [
+            (name, answer) for name, of, answer in answered if name in schemas and (name != "ListPage" or of in lists)
+        ]
+        found = [fault for name, answer in known for fault in faults(schemas, name, answer)]
         assert found == []
     assert sorted(lines("answer_keys.txt") - answer_keys(answered)) == []
 
@@ -111,4 +136,26 @@ def test_an_unreadable_answer_is_noticed(name, change, is_readable):
     released = document(RELEASES[0], "schemas.json")
     today = copy.deepcopy(released)
     change(today[name]["properties"])
+    assert (unreadable(released, today) == []) is is_readable
+
+
+@pytest.mark.parametrize(
+    ("named_in", "has_new_row", "has_changed_row", "is_readable"),
+    [
+        (("ListRequested", "ListPage"), True, False, True),
+        (("ListRequested", "ListPage"), True, True, False),
+        (("ListPage",), False, False, False),
+        ((), True, False, False),
+    ],
+)
+def test_only_a_list_that_must_be_asked_for_may_be_new(named_in, has_new_row, has_changed_row, is_readable):
+    released = document(RELEASES[0], "schemas.json")
+    today = copy.deepcopy(released)
+    for model in named_in:
+        list_names(today, model).append("ratings")
+    if has_new_row:
+        today["Rating"] = {"type": "object", "properties": {"stars": {"type": "integer"}}, "required": ["stars"]}
+        today["ListPage"]["properties"]["items"]["items"]["anyOf"].append({"$ref": "#/components/schemas/Rating"})
+    if has_changed_row:
+        today["ListedTicket"]["properties"]["number"] = {"type": "integer"}
     assert (unreadable(released, today) == []) is is_readable

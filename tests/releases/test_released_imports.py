@@ -1,4 +1,4 @@
-"""Each function, class, method and constant of release 0.1.0 is still found under its import path."""
+"""Each function, class, method and constant of a release is still found under its import path."""
 
 from pkgutil import resolve_name
 

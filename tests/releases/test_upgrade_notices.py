@@ -48,6 +48,8 @@ def earlier(name, **changed):
 def test_the_facts_of_every_notice_render_without_a_gap(release, choose):
     renderer, planned_at = example_renderer(), datetime(2026, 1, 2, tzinfo=UTC)
     for name, kept in NOTICES[release].items():
+        if any(NOTICES[older].get(name) == kept for older in STORES[: STORES.index(release)]):
+            continue
         notice = Notice(name, "sam@example.org", "key", choose(kept["facts"], kept["sample"]), planned_at)
         for number in (1, 2) if renderer.template(name).listed_in else (1,):
             seen = preview_of(renderer.render_all([notice] * number))

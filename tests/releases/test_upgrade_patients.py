@@ -7,7 +7,7 @@ import json
 import pytest
 
 from tests.releases.stores import story
-from tests.releases.stores.copies import STORES, upgraded
+from tests.releases.stores.copies import upgraded
 
 
 async def _ask(site, number, request_id, **more):
@@ -21,7 +21,7 @@ def _numbers(answer):
     return {one["prescription_number"] for one in answer["report"]["fills"]}
 
 
-@pytest.mark.parametrize("name", STORES)
+@pytest.mark.parametrize("name", ["format1", "format2"])  # later releases wrote the keys of today
 async def test_the_histories_of_a_release_are_corrected(name, empty_store_url, tmp_path):
     async with upgraded(name, empty_store_url, tmp_path) as site:
         early = await _ask(site, "RX5", "early")

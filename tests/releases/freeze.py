@@ -1,0 +1,120 @@
+"""Freeze the checked-out code as the release that ``pyproject.toml`` names. Run it once, on the commit of the release:
+
+    .venv/bin/pytest tests/releases/freeze.py
+
+It runs under pytest because it needs the guards' own fixtures and servers. The suite does not collect it.
+It also needs ``pg_dump``. The new folder gets only what earlier releases lack.
+"""
+
+from __future__ import annotations
+
+import ast
+import json
+import os
+import subprocess
+import sys
+from importlib import metadata
+from pathlib import Path
+
+import pytest
+
+from messages.events import events
+from store.statements import migrations
+from tests.helpers.servers import fresh_database
+from tests.releases.frozen import RELEASES, document, lines
+from tests.releases.stores.copies import STORES
+from tests.releases.surface import ROOT, public_surface
+from tests.releases.test_released_answers import answer_keys, answered, bench, threads
+from tests.releases.test_released_migrations import ENGINES, digest_of
+from tests.releases.test_released_surface import pmp, printed, site
+from workers.specifications import asyncapi, openapi
+
+__all__ = ["answered", "bench", "pmp", "printed", "site", "threads"]
+
+HERE = Path(__file__).parent
+FOLDER = HERE / metadata.version("pmp")
+PACKAGES = ("handlers", "messages", "notifier", "store", "workers")
+
+
+def defined_in(body, *, in_class=False):
+    """Yield the names of functions, classes, methods and module constants."""
+    for node in body:
+        match node:
+            case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name):
+                yield name
+            case ast.ClassDef(name=name):
+                yield name
+                yield from (f"{name}.{inner}" for inner in defined_in(node.body, in_class=True))
+            case ast.Assign(targets=targets) if not in_class:
+                stored = (one for target in targets for one in ast.walk(target) if isinstance(one, ast.Name))
+                yield from (one.id for one in stored if isinstance(one.ctx, ast.Store))
+            case ast.AnnAssign(target=ast.Name(id=name), value=value) if value and not in_class:
+                yield name
+
+
+def new_imports():
+    """Yield a line for each module with new public names."""
+    known = {(module, name) for module, *names in map(str.split, lines("imports.txt")) for name in names}
+    for file in (file for package in PACKAGES for file in (ROOT / package).rglob("*.py")):
+        module = ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
+        names = dict.fromkeys(defined_in(ast.parse(file.read_text("utf-8")).body))
+        if new := [name for name in names if "._" not in f"{module}.{name}" and (module, name) not in known]:
+            yield " ".join([module, *new])
+
+
+def without_prose(schema):
+    """Return a schema without the texts for people. A field that is named ``description`` stays."""
+    if isinstance(schema, list):
+        return [without_prose(one) for one in schema]
+    if not isinstance(schema, dict):
+        return schema
+    return {
+        key: {name: without_prose(one) for name, one in value.items()} if key == "properties" else without_prose(value)
+        for key, value in schema.items()
+        if key not in ("title", "description", "examples")
+    }
+
+
+def changed_schemas(file, schemas):
+    """Return JSON with the schemas that are new or changed, one on a line."""
+    known = document(RELEASES[-1], file)
+    bare = {name: without_prose(schema) for name, schema in sorted(schemas.items())}
+    new = [f'"{name}":{json.dumps(one, separators=(",", ":"))}' for name, one in bare.items() if one != known.get(name)]
+    return "{\n" + ",\n".join(new) + "\n}\n"
+
+
+def keep(file, text):
+    FOLDER.mkdir(exist_ok=True)
+    (FOLDER / file).write_text(text, "utf-8")
+
+
+def keep_lines(file, today):
+    keep(file, "".join(f"{line}\n" for line in sorted(today - lines(file))))
+
+
+@pytest.fixture(autouse=True)
+def _is_new_release():
+    assert FOLDER not in RELEASES, "This release is frozen. Raise the version in pyproject.toml, and run `make setup`."
+
+
+def test_freeze_names_and_schemas():
+    keep_lines("names.txt", public_surface())
+    keep_lines("imports.txt", set(new_imports()))
+    keep_lines("migrations.txt", {f"{of} {name} {digest_of(sql)}" for of in ENGINES for name, sql in migrations(of)})
+    keep("schemas.json", changed_schemas("schemas.json", openapi()["components"]["schemas"]))
+    messages = asyncapi()["components"]["messages"]
+    keep("events.json", changed_schemas("events.json", {name: messages[name]["payload"] for name in events()}))
+
+
+def test_freeze_answers(answered):
+    keep_lines("answer_keys.txt", answer_keys(answered))
+
+
+def test_freeze_printed_keys(printed):
+    keep_lines("json_keys.txt", printed)
+
+
+def test_freeze_stores(postgres):
+    with fresh_database(postgres, empty=True) as url:
+        command = [sys.executable, HERE / "stores" / "write.py", f"format{len(STORES) + 1}", url]
+        subprocess.run(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": str(ROOT)}, check=True)
