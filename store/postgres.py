@@ -17,10 +17,16 @@ from urllib.parse import parse_qs, urlsplit, urlunsplit
 
 import asyncpg
 
-from messages.errors import Misconfigured, StoreAway, StoreTooSlow
+from messages.errors import Misconfigured, StoreAway, StoreTooSlow, StoreUnusable
 from store.age import refuse_newer_store
 from store.contract import Conflict, Row, Transaction, Value
-from store.requirements import check_postgres, driver_address, refuse_rejected_settings, refuse_unwritable
+from store.requirements import (
+    JOURNAL_RIGHTS,
+    check_postgres,
+    driver_address,
+    refuse_rejected_settings,
+    refuse_unwritable,
+)
 from store.statements import INSERT, migrations, script_parts, statements
 
 if TYPE_CHECKING:
@@ -152,7 +158,10 @@ class PostgresTransaction(Transaction):
 
     async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
         """Implement ``EngineTransaction.execute``."""
-        await self._connection.executemany(sql, rows)
+        try:
+            await self._connection.executemany(sql, rows)
+        except asyncpg.InsufficientPrivilegeError:
+            raise StoreUnusable(JOURNAL_RIGHTS) from None
 
     async def _insert_through_staging(self, found: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
         staging = f"staging_{table}"
@@ -244,7 +253,9 @@ class PostgresStore:
                         await connection.execute(part, timeout=_MIGRATION_SECONDS)
                     await connection.execute("INSERT INTO migrations (name) VALUES ($1)", name)
         except (asyncpg.InsufficientPrivilegeError, asyncpg.InvalidSchemaNameError):
-            raise Misconfigured("The PostgreSQL user in PMP_STORE has no right to create tables.") from None
+            raise Misconfigured(
+                "The PostgreSQL user in PMP_STORE has no right to create tables, or to change them as their owner."
+            ) from None
         return [name for name, _ in applied]
 
     async def close(self) -> None:

@@ -22,6 +22,10 @@ _POOLER = (
     "is a connection pooler, such as PgBouncer, that does not pass on synchronous_commit and our time limits. "
     "Put the address of PostgreSQL itself into PMP_STORE."
 )
+JOURNAL_RIGHTS = (
+    "The PostgreSQL user in PMP_STORE lacks a right that the journal needs: to create and drop triggers on all tables, and "
+    "to restore their rows. Make it the owner of the tables and of the functions journal_*, with CREATE on their schema."
+)
 
 _DRIVER_LACKS: Mapping[str, tuple[str, ...]] = {
     "channel_binding": ("disable", "prefer"),

@@ -17,6 +17,7 @@ from store.messaging import outbox
 from store.postgres import open_postgres
 from store.requirements import driver_address, refuse_rejected_settings
 from store.sqlite import open_sqlite
+from workers.consuming.notes import NoteWriter
 from workers.settings.verified_tls import postgres_tls
 
 
@@ -136,3 +137,25 @@ async def test_an_old_sqlite_is_refused_before_a_file_is_made(tmp_path, monkeypa
     with pytest.raises(Misconfigured, match=r"SQLite 3\.37\.2, but PMP Workers needs 3\.38"):
         await open_sqlite(tmp_path / "pmp.db")
     assert not list(tmp_path.iterdir())
+
+
+async def test_the_journal_works_or_names_the_missing_right(fresh_postgres_url, least_user):
+    async def send(_):
+        return True
+
+    async def start(url):
+        async with opened(url) as store:
+            await NoteWriter(store, {"k1": bytes(32)}, lambda: datetime.now(UTC), send).flush()
+
+    user, upgrade = urlsplit(least_user).username, "UPDATE journal_head SET format = 1"
+    await run(fresh_postgres_url, f"REVOKE TRIGGER ON tickets FROM {user}")
+    with pytest.raises(Misconfigured, match="Make it the owner of the tables"):
+        await start(least_user)
+    await run(fresh_postgres_url, f"GRANT TRIGGER ON tickets TO {user}")
+    await start(least_user)
+    await run(fresh_postgres_url, upgrade)
+    await start(fresh_postgres_url)  # Now the functions belong to another user.
+    await start(least_user)
+    await run(fresh_postgres_url, upgrade)
+    with pytest.raises(Misconfigured, match="functions journal_"):
+        await start(least_user)
