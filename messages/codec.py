@@ -16,7 +16,7 @@ from typing import Any
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails, from_json
 
-from messages.dispensation import DispensationFileSubmitted
+from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
 from messages.message import Message, field_names, kinds
@@ -56,9 +56,11 @@ _FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
 
 _FAULTS_MAX = 100
 _LARGE_BYTES = 64 * 1024
-# Pydantic needs 0.7 KB for each object and 1 KB for each unknown field. The longest lists have 5,000 items of a few objects each.
-_OBJECTS_MAX = 50_000
+# Pydantic needs 0.7 KB for each object and 1 KB for each unknown field. The longest lists have 5,000 items of about ten objects.
+_OBJECTS_MAX = 60_000
 _UNKNOWN_MAX = 1000
+_VALUES_MAX = 600_000
+_RECORD_LIST_TIMES = 6  # A list may have 5,000 records, and one with details has 1.2 KB.
 _PLAIN = frozenset({str, int, bool, date, Decimal})
 _NOTHING: Iterable[object] = ()
 
@@ -77,6 +79,8 @@ class Limits:
     def body_bytes_max(self, kind: str) -> int:
         """Return the largest size of a body of this kind, as it is sent. For unknown kinds it is the limit for JSON."""
         model = kinds().get(kind)
+        if model is DispensationRecordsSubmitted:
+            return max(self.json_bytes_max, min(_RECORD_LIST_TIMES * self.json_bytes_max, self.file_bytes_max))
         return self.json_bytes_max if model is None or model.content_type != ASAP else self.file_bytes_max
 
 
@@ -104,7 +108,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
             field="content_type",
             code="wrong_content_type",
         )
-    body = _unpack(envelope, limits, bytes_max=limits.body_bytes_max(model.kind))
+    body = _unpack(envelope, limits, model)
     if model is DispensationFileSubmitted:
         return DispensationFileSubmitted(body=body, file_name=envelope.file_name)
     return _from_json(model, body)
@@ -128,8 +132,8 @@ def encode(message: Message) -> tuple[bytes, str]:
     return message.model_dump_json(exclude_none=True).encode(), JSON
 
 
-def _unpack(envelope: Envelope, limits: Limits, *, bytes_max: int) -> bytes:
-    body = envelope.body
+def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
+    body, bytes_max = envelope.body, limits.body_bytes_max(model.kind)
     if envelope.size > bytes_max:
         raise Malformed(f"The body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
     if envelope.whole is not None:
@@ -143,7 +147,7 @@ def _unpack(envelope: Envelope, limits: Limits, *, bytes_max: int) -> bytes:
             field="content_encoding",
             code="wrong_content_encoding",
         )
-    if bytes_max == limits.file_bytes_max:
+    if model.content_type == ASAP:
         bytes_max = limits.file_unpacked_bytes_max
     unpacker = zlib.decompressobj(wbits=31)
     try:
@@ -178,6 +182,8 @@ def _from_json(model: type[Message], body: bytes) -> Message:
 def _check_keys(body: bytes, kind: str) -> None:
     """Refuse a key that is given twice, and a body for which pydantic would need too much memory."""
     known, objects, unknown = field_names(), 0, 0
+    if body.count(b",") > _VALUES_MAX or body.count(b"[") > _OBJECTS_MAX:
+        raise Malformed("The body has far too many values.", field="body", code="too_many_parts")
 
     def check_object(pairs: list[tuple[str, object]]) -> None:
         nonlocal objects, unknown

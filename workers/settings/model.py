@@ -166,7 +166,10 @@ class Settings(WebSettings):
         "keys do it.",
     )
     json_bytes_max: int = Field(
-        1024 * 1024, ge=1024, le=120 * 1024 * 1024, description="The largest JSON body in bytes."
+        1024 * 1024,
+        ge=1024,
+        le=120 * 1024 * 1024,
+        description="The largest JSON body in bytes. A list of dispensing records may be six times as large.",
     )
     file_bytes_max: int = Field(
         15 * 1024 * 1024,
