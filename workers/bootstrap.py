@@ -79,7 +79,12 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
     settings.programme.holidays.get(now().date())  # computes the table of the year now, not in a transaction
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(
-            migrated(partial(open_store, settings), settings.store_patience_seconds, partial(_load_secrets, settings))
+            migrated(
+                partial(open_store, settings),
+                settings.store_patience_seconds,
+                partial(_load_secrets, settings),
+                warn_if_new=True,
+            )
         )
         threads = stack.enter_context(ThreadPoolExecutor(max_workers=2, thread_name_prefix="prepare"))
         wake_signal, stopping = WakeSignal(), asyncio.Event()

@@ -16,12 +16,17 @@ from tenacity import RetryCallState, stop_after_delay
 
 from messages.errors import StoreAway
 from store.contract import Store
+from store.statements import migrations
 from workers.runtime.retry import retrying
 
 log = structlog.get_logger("pmp.start")
 
 Opening = Callable[[], AbstractAsyncContextManager[Store]]
 
+_NEW_STORE = (
+    "There was no database, so this process starts with an EMPTY one. That is right only for a new site. "
+    "Otherwise stop all processes now, check PMP_STORE and its disk, or restore a backup."
+)
 _OBJECTS_BETWEEN_SEARCHES = 50_000
 """More than a batch or a step of the projection holds. With Python's 700, the search for cycles took a sixth of the time."""
 _SWITCH_SECONDS = 0.0002
@@ -54,7 +59,11 @@ def tune_interpreter() -> None:
 
 @asynccontextmanager
 async def migrated(
-    opening: Opening, patience_seconds: float, prepare: Callable[[Store], Awaitable[None]] | None = None
+    opening: Opening,
+    patience_seconds: float,
+    prepare: Callable[[Store], Awaitable[None]] | None = None,
+    *,
+    warn_if_new: bool = False,
 ) -> AsyncIterator[Store]:
     """Open the store, migrate its tables and prepare it. Wait while it is locked or away. Close it at the end.
 
@@ -66,7 +75,9 @@ async def migrated(
         async def attempt() -> Store:
             async with AsyncExitStack() as opened:
                 store = await opened.enter_async_context(opening())
-                await store.migrate()
+                applied = await store.migrate()
+                if warn_if_new and len(applied) == len(migrations("sqlite")):
+                    log.warning("store_created", reason=_NEW_STORE)
                 if prepare is not None:
                     await prepare(store)
                 await kept.enter_async_context(opened.pop_all())
