@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from handlers.history.sealing import make_key, open_sealed, public_part
 from messages.answer import Answer
 from messages.errors import Malformed, Permanent
-from messages.history import AnswerKey, Criteria, HistoryPersonChosen, HistoryRequested
+from messages.history import AnswerKey, Criteria, HistoryPersonChosen, HistoryReportReopened, HistoryRequested
 from messages.history_report import HistoryAnswer
 from messages.list import ListPage
 from messages.message import Message
@@ -81,7 +81,11 @@ async def ask_privately(publisher: Publisher, kind: type[Message], answers: type
     if not isinstance(sealed, str):
         raise NotAnswered(answer)
     opened = answers.model_validate_json(open_sealed(sealed, key))
-    if opened.message_id != message_id:
+    if isinstance(message, HistoryReportReopened):  # The answer is as it was, so it names the first message (rule 112).
+        is_ours = isinstance(opened, HistoryAnswer) and opened.request_id == message.request_id
+    else:
+        is_ours = opened.message_id == message_id
+    if not is_ours:
         raise _another()
     return opened
 
