@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -12,11 +14,13 @@ from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import ASAP
 from messages.errors import Malformed
+from workers.cli.output import hint
 from workers.client import Publisher
 
 APP_ID = "pmp-cli"
 _ASAP_KIND = "dispensation.file_submitted"
 _GZIP = b"\x1f\x8b"
+_SILENT_SECONDS = 5.0
 _WORTH_BYTES = 64 * 1024
 """For larger files, gzip saves more time than it takes. An ASAP file shrinks to about a tenth."""
 
@@ -107,7 +111,19 @@ def _unreadable(file: Path, error: OSError) -> Malformed:
 
 async def ask_about(publisher: Publisher, file: Path, body: Body, *, message_id: str, timeout_seconds: float) -> Answer:
     """Send a file and return its answer."""
-    return await publisher.ask_body(
-        _ASAP_KIND, body.wire, content_type=ASAP, content_encoding=body.content_encoding, message_id=message_id,
-        file_name=file.name, timeout_seconds=timeout_seconds,
-    )  # fmt: skip
+    with telling_of_silence(file.name, timeout_seconds):
+        return await publisher.ask_body(
+            _ASAP_KIND, body.wire, content_type=ASAP, content_encoding=body.content_encoding, message_id=message_id,
+            file_name=file.name, timeout_seconds=timeout_seconds,
+        )  # fmt: skip
+
+
+@contextmanager
+def telling_of_silence(name: str, timeout_seconds: float) -> Iterator[None]:
+    """Tell the user if the block still waits for an answer after a few seconds. A sender may not look at the queues."""
+    text = f"No answer to {name} yet; waiting up to {timeout_seconds:g} s. `pmp status` shows whether a worker runs."
+    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, hint, text)
+    try:
+        yield
+    finally:
+        timer.cancel()

@@ -19,7 +19,7 @@ from messages.samples import sample_of
 from workers import specifications
 from workers.broker.topology import INBOUND
 from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID, read
+from workers.cli.files import APP_ID, read, telling_of_silence
 from workers.cli.output import hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.submissions import show_answer
 from workers.client import Publisher, new_message_id
@@ -167,10 +167,11 @@ async def publish(
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
         try:
             if wait:
-                answer = await publisher.ask_body(
-                    kind, body, content_type=model.content_type, message_id=own_id, file_name=file.name,
-                    timeout_seconds=timeout_seconds,
-                )  # fmt: skip
+                with telling_of_silence(file.name, timeout_seconds):
+                    answer = await publisher.ask_body(
+                        kind, body, content_type=model.content_type, message_id=own_id, file_name=file.name,
+                        timeout_seconds=timeout_seconds,
+                    )  # fmt: skip
             else:
                 await publisher.publish_body(
                     kind, body, content_type=model.content_type, message_id=own_id, file_name=file.name

@@ -68,9 +68,11 @@ async def prove(*, json: AsJson = False) -> int:
         proof = Proof(now(), faults + hidden + len(trail.breaks) + len(key_faults), heads)
         await store.write(lambda tx: proofs.record(tx, proof))
     if json:
+        is_counted = bool(queues) and all(queue.hidden is not None for queue in queues if queue.depth is not None)
         print_json(
             {"clean": not proof.faults, "faults": proof.faults, "messages": found.taken, "offences": found.offences}
-            | {"hidden": hidden, "audit_entries": trail.rows, "audit_breaks": trail.breaks, "key_faults": key_faults}
+            | {"hidden": hidden if hidden or is_counted else None}
+            | {"audit_entries": trail.rows, "audit_breaks": trail.breaks, "key_faults": key_faults}
         )
     else:
         show_reconciliation(found, queues, is_clean=found.is_clean and not hidden)

@@ -248,3 +248,20 @@ def test_only_its_owner_can_read_a_page_with_patient_data(tmp_path: Path) -> Non
     finally:
         os.umask(former)
     assert stat.S_IMODE((tmp_path / "history.html").stat().st_mode) == 0o600
+
+
+@pytest.mark.parametrize("command", [["submit"], ["publish", "dispensation.file_submitted", "--wait"]])
+@pytest.mark.parametrize("silent_seconds", [0, 60])
+def test_a_late_answer_is_announced(site, pmp, monkeypatch, command, silent_seconds):
+    async def late(self, kind, body, *, message_id, **more):
+        await asyncio.sleep(0.01)
+        return Answer(status="accepted", message_id=message_id, kind=kind, result=report("accepted"))
+
+    monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
+    monkeypatch.setattr("workers.cli.files._SILENT_SECONDS", silent_seconds)
+    monkeypatch.setattr(EndsAfter, "ask_body", late)
+    for module in ("submit", "kinds"):
+        monkeypatch.setattr(f"workers.cli.{module}.Publisher", EndsAfter)
+    code, out, err = pmp(*command, str(SAMPLE), "--json")
+    assert (code, "worker" in out) == (0, False)
+    assert ("whether a worker runs" in err) == (silent_seconds == 0)
