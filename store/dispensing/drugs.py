@@ -188,13 +188,12 @@ async def contents(tx: Transaction) -> Contents:
 
 def changes_between(before: Contents, after: Contents) -> Changes:
     """Return the differences. This takes seconds, so it is done before the transaction that writes them."""
-    rows: dict[str, Sequence[Sequence[Value]]] = {}
-    for old, new, put, remove in (
-        (before.entries, after.entries, "drugs.put", "drugs.remove"),
-        (before.covered, after.covered, "drugs.cover", "drugs.uncover"),
-    ):
-        rows[remove] = [(ndc,) for ndc in old.keys() - new.keys()]
-        rows[put] = [_values(entry) for ndc, entry in new.items() if entry != old.get(ndc)]
+    rows: dict[str, Sequence[Sequence[Value]]] = {
+        "drugs.remove": [(ndc,) for ndc in before.entries.keys() - after.entries.keys()],
+        "drugs.put": [_values(entry) for ndc, entry in after.entries.items() if entry != before.entries.get(ndc)],
+        "drugs.uncover": [(ndc,) for ndc, entry in before.covered.items() if entry != after.covered.get(ndc)],
+        "drugs.cover": [_values(entry) for ndc, entry in after.covered.items() if entry != before.covered.get(ndc)],
+    }
     numbers = before.entries.keys() | after.entries.keys()
     has_other_drugs = any(in_force(before.entries, ndc) != in_force(after.entries, ndc) for ndc in numbers)
     return Changes(before.changed_at, rows, has_other_drugs)

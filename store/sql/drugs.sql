@@ -43,16 +43,11 @@ ON CONFLICT (no) DO UPDATE SET changed_at = excluded.changed_at WHERE drug_chang
 DELETE FROM drugs WHERE ndc = :ndc
 
 -- name: cover
--- Keeps the entry that a correction replaces.
+-- Keeps the entry that a correction replaces. An earlier one must be removed first.
 INSERT INTO covered_drugs (ndc, name, schedule, class, monitoring, for_animals, ingredient, strength, form, loaded_at,
     amounts, route, release, is_sedative, is_hidden, source)
 VALUES (:ndc, :name, :schedule, :class, :monitoring, :for_animals, :ingredient, :strength, :form, :loaded_at,
     :amounts, :route, :release, :is_sedative, :is_hidden, :source)
-ON CONFLICT (ndc) DO UPDATE SET name = excluded.name, schedule = excluded.schedule, class = excluded.class,
-    monitoring = excluded.monitoring, for_animals = excluded.for_animals, ingredient = excluded.ingredient,
-    strength = excluded.strength, form = excluded.form, loaded_at = excluded.loaded_at, amounts = excluded.amounts,
-    route = excluded.route, release = excluded.release, is_sedative = excluded.is_sedative,
-    is_hidden = excluded.is_hidden, source = excluded.source
 
 -- name: uncover
 DELETE FROM covered_drugs WHERE ndc = :ndc
