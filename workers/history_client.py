@@ -82,7 +82,7 @@ async def ask_privately(publisher: Publisher, kind: type[Message], answers: type
         raise NotAnswered(answer)
     opened = answers.model_validate_json(open_sealed(sealed, key))
     if isinstance(message, HistoryReportReopened):  # The answer is as it was, so it names the first message (rule 112).
-        is_ours = isinstance(opened, HistoryAnswer) and opened.request_id == message.request_id
+        is_ours = getattr(opened, "request_id", None) == message.request_id
     else:
         is_ours = opened.message_id == message_id
     if not is_ours:
