@@ -21,6 +21,9 @@ from tests.helpers.databases import create_tables
 from tests.helpers.postgres import postgres_with_template
 from tests.helpers.servers import fresh_database
 from tests.helpers.site import Site, site_on
+from workers.broker.declare import declare
+from workers.broker.topology import plan
+from workers.factory import management_of
 from workers.local.rabbitmq import private_rabbitmq
 from workers.runtime import logs
 from workers.runtime.process import new_loop
@@ -31,7 +34,9 @@ app = App(name="make faults", help_format="plaintext", version_flags=())
 
 
 @app.default
-def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqlite", only: str = "") -> int:
+def faults(
+    seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqlite", only: str = "", journal: bool = True
+) -> int:
     """Run one round of messages and faults for each seed. After each one, everything must have happened exactly once.
 
     The exit code is 1 if anything was lost or doubled. Then the logs and the database stay in the named folder.
@@ -40,6 +45,7 @@ def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqli
         seeds: a number, or two with a hyphen. The same seed gives the same messages and faults.
         store: the database.
         only: a regular expression. Only faults with such a name strike.
+        journal: the site has a journal, and about every third seed ends with a recovery into a copy of a backup.
     """
     logs.configure()  # aiormq reports each lost connection
     first, _, last = seeds.partition("-")
@@ -58,7 +64,9 @@ def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqli
         full = {name: disk for name, disk in disks.items() if disk.is_mount()}
         numbers = range(int(first), int(last or first) + 1)
         with asyncio.Runner(loop_factory=new_loop()) as runner:
-            is_clean = runner.run(_run(site, numbers, only, broker_node=broker.node, store_node=node, disks=full))
+            is_clean = runner.run(
+                _run(site, numbers, only, journal, broker_node=broker.node, store_node=node, disks=full)
+            )
         if not is_clean:
             shutil.copytree(disks["store"], folder / "kept", dirs_exist_ok=True)
     if is_clean:
@@ -68,9 +76,9 @@ def faults(seeds: str = "1-100", *, store: Literal["sqlite", "postgres"] = "sqli
     return 0 if is_clean else 1
 
 
-async def _run(site: Site, seeds: Iterable[int], only: str, **servers: Any) -> bool:
-    await site.declared()
-    async with running(site, **servers) as whole, campaign(whole, _say) as made:
+async def _run(site: Site, seeds: Iterable[int], only: str, journal: bool, **servers: Any) -> bool:
+    await declare(site.amqp_url, management_of(site.settings()), plan(), journal=journal)
+    async with running(site, **servers) as whole, campaign(whole, _say, has_journal=journal) as made:
         for number, seed in enumerate(seeds, 1):
             await made.run(seed, only)
             if number % _ROUNDS_BETWEEN_RECONCILES == 0:

@@ -16,6 +16,7 @@ from tests.campaign.checker import Checker, Difference
 from tests.campaign.faults import strike, weights
 from tests.campaign.plan import TWO_CONTENTS, Round, Sending, plan
 from tests.campaign.portal import Portal
+from tests.campaign.recovery import Recovery, ends_with_recovery
 from tests.campaign.site import CampaignSite
 from tests.fault.wire import through
 
@@ -37,11 +38,16 @@ class Campaign:
     portal: Portal
     checker: Checker
     say: Callable[[str], None]
+    recovery: Recovery | None = None
+    """None at a site without a journal."""
+    recoveries: int = 0
     rounds: list[Round] = field(default_factory=list)
     waits: list[float] = field(default_factory=list)
     """For each round the seconds from the end of its faults until everything had happened."""
     failed: list[int] = field(default_factory=list)
     """The seeds of rounds with a difference."""
+    badly_recovered: list[int] = field(default_factory=list)
+    """The seeds whose recovered copy differs. ``pmp reconcile`` cannot see this."""
 
     async def prepare(self) -> None:
         """Register the pharmacy whose records the rounds send."""
@@ -56,6 +62,9 @@ class Campaign:
     async def run(self, seed: int, only: str = "") -> None:
         """Play the round of this seed, and wait until everything has happened once."""
         round_ = plan(seed, weights(self.site, only))
+        recovery = self.recovery if ends_with_recovery(seed) else None
+        if recovery is not None:
+            await recovery.back_up()
         await self._play(round_)
         began = time.monotonic()
         is_clean = await self._settled(round_)
@@ -67,6 +76,17 @@ class Campaign:
         if not is_clean:
             self.failed.append(seed)
             self._describe(await self.checker.difference(round_))
+        elif recovery is not None:
+            await self._recover(recovery, seed)
+
+    async def _recover(self, recovery: Recovery, seed: int) -> None:
+        differences = await recovery.differences()
+        self.recoveries += 1
+        self.say(f"       pmp recover: {'DIFFERENT' if differences else 'the copy equals the live store'}")
+        if differences:
+            self.badly_recovered.append(seed)
+        for line in differences:
+            self.say(f"         {line}")
 
     async def reconcile(self) -> None:
         """Compare ``pmp reconcile`` with the checker: every confirmed message is there, and nothing is wrong."""
@@ -100,8 +120,10 @@ class Campaign:
             f"After the faults everything had happened within {median(self.waits):.1f} s (median), {max(self.waits):.0f} s "
             f"(longest), {late} times later than {LATE_SECONDS:.0f} s. {repeated} e-mails came again under their Message-ID."
         )
-        self.say(f"DIFFERENT: seeds {self.failed}" if self.failed else "Nothing was lost, and nothing happened twice.")
-        return not self.failed
+        self.say(f"{self.recoveries:,} rounds ended with a recovery." if self.recovery else "The site had no journal.")
+        seeds = sorted({*self.failed, *self.badly_recovered})
+        self.say(f"DIFFERENT: seeds {seeds}" if seeds else "Nothing was lost, and nothing happened twice.")
+        return not seeds
 
     def _show_counts(self, title: str, counts: Counter[str]) -> None:
         self.say(f"{counts.total():,} {title}:")
@@ -152,17 +174,22 @@ class Campaign:
 
 
 @asynccontextmanager
-async def campaign(site: CampaignSite, say: Callable[[str], None]) -> AsyncIterator[Campaign]:
+async def campaign(
+    site: CampaignSite, say: Callable[[str], None], *, has_journal: bool = False
+) -> AsyncIterator[Campaign]:
     """Provide a campaign on this site. Its portal listens while the block runs."""
     base = site.base
     portal = Portal(through(site.portal_line, base.amqp_url, heartbeat=5), base.amqp_url, base.user)
     listening = asyncio.create_task(portal.listen())
     checker = Checker(base.store, portal, site.sink)
+    recovery = Recovery(site) if has_journal else None
     try:
-        made = Campaign(site, portal, checker, say)
+        made = Campaign(site, portal, checker, say, recovery)
         await made.prepare()
         yield made
     finally:
         listening.cancel()
         await portal.close()
         await checker.close()
+        if recovery is not None:
+            await recovery.close()

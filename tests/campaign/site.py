@@ -66,10 +66,11 @@ class CampaignSite:
         found = [one.lines[to] for one in self.processes if to in one.lines]
         return [*found, self.portal_line] if to == "broker" else found
 
-    async def pmp(self, *argv: str) -> str:
-        """Run the command ``pmp`` and return its output."""
+    async def pmp(self, *argv: str, store: str = "") -> str:
+        """Run the command ``pmp`` and return its output. ``store`` names another one than the site's."""
+        variables = self.base.variables | ({"PMP_STORE": store} if store else {})
         output = self.base.folder / "output"
-        process = _forked.Process(target=command, args=(argv, self.base.variables, output), daemon=True)
+        process = _forked.Process(target=command, args=(argv, variables, output), daemon=True)
         process.start()
         await asyncio.to_thread(process.join)
         return output.read_text()

@@ -41,6 +41,9 @@ class PostgresBackup:
     server: asyncpg.Connection
 
     async def take(self, _store: Store) -> None:
+        await self.copy()
+
+    async def copy(self) -> None:
         """Copy the database. It may have no session meanwhile, and the pool connects again afterwards."""
         sessions = "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = $1"
         pool_log = logging.getLogger("asyncpg.pool")
