@@ -19,6 +19,8 @@ from tests.simulation.story.people import People
 from tests.simulation.story.script import ZONE, Script, moment, on
 
 NDCS = ("00093005801", "00406051201", "00228207810", "63481062370", "99901000300")
+_SYRUP = "99901000300"
+"""It is reported in mL. With the unit "each", its dose would be unknown."""
 BAD_NDC = "NOTANNDC"
 VERSIONS = ("4.2", "4.2A", "4.2B", "5.0")
 DAY = timedelta(days=1)
@@ -114,7 +116,8 @@ def asap_values(line: Line, patient: Patient) -> dict[str, str]:
         "PAT15": "CT", "PAT16": "06103", "PAT18": f"{patient.born_on:%Y%m%d}", "PAT19": patient.gender, "PAT20": "01",
         "DSP01": {"new": "00", "revise": "01", "void": "02"}[line.status], "DSP02": line.prescription,
         "DSP03": f"{line.written_on:%Y%m%d}", "DSP04": "0", "DSP05": f"{line.filled_on:%Y%m%d}", "DSP06": "0",
-        "DSP07": "01", "DSP08": line.ndc, "DSP09": line.quantity, "DSP10": str(line.days), "DSP11": "01",
+        "DSP07": "01", "DSP08": line.ndc, "DSP09": line.quantity, "DSP10": str(line.days),
+        "DSP11": "02" if line.ndc == _SYRUP else "01",
         "DSP12": "05", "DSP13": "00", "DSP16": "04", "PRE02": line.prescriber, "PRE05": "PRESCRIBER", "PRE06": "SAM",
     }  # fmt: skip
 
