@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import atexit
+import gc
 import sys
 import textwrap
 from collections.abc import Sequence
 
 from workers.cli.commands import COMMANDS, EXITS
+
+_OBJECTS_BETWEEN_SEARCHES = 50_000
+"""With Python's 700, the search for cycles during the imports and at the exit takes a third of a short command's time."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -15,6 +20,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     if given in ([], ["--help"], ["-h"]):
         sys.stdout.write(_overview())
         return 0
+    if argv is None:  # The process is ours. A program that calls this function keeps its own collector.
+        gc.set_threshold(_OBJECTS_BETWEEN_SEARCHES)
+        atexit.register(gc.freeze)
     from workers.cli.app import call  # noqa: PLC0415 - see above
 
     return call(given)
