@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack
+from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
 from messages.ticket import TicketOpened
 from tests.fault.load import accounted, each_once, settled, under_load
-from tests.helpers.site import Site, until
+from tests.helpers.servers import fresh_vhost
+from tests.helpers.site import Site, site_on, until
 from workers.local.private import Say
-from workers.local.rabbitmq import Broker, private_rabbitmq
+from workers.local.rabbitmq import Broker, answers_amqp, private_rabbitmq
 
 
 @pytest.fixture(scope="module")
@@ -21,15 +25,35 @@ def rabbitmq(say: Say) -> Iterator[Broker]:
         yield broker
 
 
+@pytest.fixture
+async def postgres_site(rabbitmq: Broker, fresh_postgres_url: str, tmp_path: Path) -> AsyncIterator[Site]:
+    """Provide a second site on the same broker."""
+    (tmp_path / "second").mkdir()
+    with fresh_vhost(rabbitmq) as url:
+        site = await site_on(rabbitmq, url, tmp_path / "second", fresh_postgres_url).declared()
+        yield site
+        await site.stop_all()
+
+
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("signal_name", ["stop", "kill"])
-async def test_a_broker_that_goes_away_under_load_loses_nothing(site: Site, rabbitmq: Broker, signal_name: str) -> None:
-    """Publisher and worker connect again by themselves. Every message has its effect once."""
-    load: list[TicketOpened] = []
-    await site.start()
-    async with under_load(site.amqp_url, load):
-        await until(lambda: settled(site.counted) > 100, "the load has begun")
+async def test_a_broker_that_goes_away_under_load_loses_nothing(
+    file_site: Site, postgres_site: Site, rabbitmq: Broker, signal_name: str
+) -> None:
+    """Publisher and worker connect again by themselves. Every message has its effect once.
+
+    The start of a broker takes long, so the sites of both engines live through the same one.
+    """
+    loads: list[tuple[Site, list[TicketOpened]]] = [(file_site, []), (postgres_site, [])]
+    address = urlsplit(rabbitmq.amqp_url)
+    await asyncio.gather(file_site.start(), postgres_site.start())
+    async with AsyncExitStack() as publishing:
+        for site, load in loads:
+            await publishing.enter_async_context(under_load(site.amqp_url, load))
+        await until(lambda: all(settled(site.counted) > 100 for site, _ in loads), "the load has begun")
         await asyncio.to_thread(getattr(rabbitmq, signal_name))
+        assert not answers_amqp(address.hostname, address.port)
         await asyncio.to_thread(rabbitmq.start)
-    await each_once(site, load)
-    await accounted(site, len(load))
+    for site, load in loads:
+        await each_once(site, load)
+        await accounted(site, len(load))

@@ -51,19 +51,6 @@ def test_management_answers(rabbitmq: Broker) -> None:
     assert b"rabbitmq_version" in ask_management(rabbitmq, "GET", "/api/overview")
 
 
-@pytest.mark.timeout(180)
-def test_a_private_broker_keeps_its_data_over_a_stop_and_a_kill(say: private.Say, no_addresses: None) -> None:
-    """Port, node name and what was declared are the same after a stop and after a SIGKILL."""
-    with private_rabbitmq(say) as broker:
-        ask_management(broker, "PUT", "/api/queues/%2F/kept", b'{"durable": true}')
-        for end in (broker.stop, broker.kill):
-            end()
-            assert not answers_amqp(*address_of(broker.amqp_url))
-            broker.start()
-            assert answers_amqp(*address_of(broker.amqp_url))
-            assert b'"kept"' in ask_management(broker, "GET", "/api/queues/%2F/kept")
-
-
 async def test_a_private_postgres_keeps_its_data_over_a_stop_and_a_kill(say: private.Say) -> None:
     """What was committed is there after a stop and after a SIGKILL."""
     with postgres_server(say) as postgres:
@@ -80,9 +67,18 @@ async def test_a_private_postgres_keeps_its_data_over_a_stop_and_a_kill(say: pri
 @pytest.mark.parametrize("signal_number", [signal.SIGKILL, signal.SIGINT])
 @pytest.mark.timeout(180)
 def test_a_server_ends_with_its_parent(
-    module: str, find: str, answers: Answers, signal_number: signal.Signals, no_addresses: None, open_folder: Path
+    module: str,
+    find: str,
+    answers: Answers,
+    signal_number: signal.Signals,
+    rabbitmq: Broker,
+    no_addresses: None,
+    open_folder: Path,
 ) -> None:
-    """Killed or interrupted, the parent takes the server, its helpers and its folder with it."""
+    """Killed or interrupted, the parent takes the server, its helpers and its folder with it.
+
+    It runs beside the broker of the test run, and its end leaves that one alone.
+    """
     parent = subprocess.Popen(
         [sys.executable, "-c", HOLD.format(module=module, find=find)],
         stdin=subprocess.PIPE,
@@ -96,17 +92,10 @@ def test_a_server_ends_with_its_parent(
         assert parent.stdout is not None
         url = parent.stdout.readline().split()[0]
         assert answers(*address_of(url))
+        assert address_of(url) != address_of(rabbitmq.amqp_url)
         parent.send_signal(signal_number)
     wait_until(lambda: not list(open_folder.iterdir()) and not processes_of(open_folder), "nothing is left of it")
     assert not answers(*address_of(url))
-
-
-@pytest.mark.timeout(180)
-def test_two_brokers_run_side_by_side(say: private.Say, rabbitmq: Broker, no_addresses: None) -> None:
-    """A second private broker shares nothing with the first, and its end leaves the first alone."""
-    with private_rabbitmq(say) as second:
-        assert second.amqp_url != rabbitmq.amqp_url
-        assert answers_amqp(*address_of(second.amqp_url))
     assert answers_amqp(*address_of(rabbitmq.amqp_url))
 
 

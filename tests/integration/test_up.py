@@ -111,7 +111,7 @@ def test_an_operator_works_beside_it_and_ctrl_c_ends_all(tmp_path: Path) -> None
 def test_what_is_in_its_queues_is_found_by_the_next(tmp_path: Path) -> None:
     """A message that RabbitMQ confirmed survives the process. Two processes cannot use one folder.
 
-    The broker also ends if its process is killed. ``test_services`` checks what it keeps then.
+    The broker also ends if its process is killed. ``test_broker_restarted`` checks what it keeps then.
     """
     with running(tmp_path) as (process, variables):
         asyncio.run(publish_to_queue(variables["PMP_AMQP_URL"], b"before Ctrl-C"))
