@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import shutil
 import sys
@@ -32,12 +33,22 @@ if "TMPDIR" not in os.environ and MEMORY.is_dir() and shutil.disk_usage(MEMORY).
     # The stores and brokers of the tests would mostly wait for the disk.
     os.environ["TMPDIR"] = tempfile.tempdir = str(MEMORY)
 
+# With Python's 700 the search for cycles takes a tenth of the time of the imports.
+gc.set_threshold(50_000)
+# Erlang's schedulers would spin while they wait, on the cores that the tests need.
+os.environ.setdefault("ERL_FLAGS", "+S 1:1 +SDcpu 1:1 +sbwt none +sbwtdcpu none +sbwtdio none")
+
 # Machines may be slow, so no example has a time limit. `pytest --hypothesis-profile long` searches 40 times longer.
 for name, examples in (("short", 50), ("long", 2000)):
     settings.register_profile(name, max_examples=examples, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("short")
 use_secret("")  # Tests make keys when they are collected.
 watch_handlers()
+
+
+def pytest_collection_finish():
+    """Keep the modules and the collected tests out of later searches for cycles."""
+    gc.freeze()
 
 
 @pytest.fixture(autouse=True)
