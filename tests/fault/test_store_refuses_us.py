@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
-import sys
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -15,6 +13,7 @@ import asyncpg
 import pytest
 
 from tests.fault.load import accounted, publish, settled, tickets
+from tests.helpers.forked import run_pmp
 from tests.helpers.postgres import Database, own_database
 from tests.helpers.site import site_on, until
 from workers.local.rabbitmq import Broker
@@ -114,11 +113,7 @@ async def test_a_store_that_refuses_us_at_the_start_is_the_sites_fault(
     await ask("REVOKE ALL ON SCHEMA public FROM public")
     await ask(broken)
     site = site_on(rabbitmq, amqp_url, tmp_path, url)
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())", "scheduler",
-        env=os.environ | site.variables, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
-    _, output = await asyncio.wait_for(process.communicate(), 30)
-    assert process.returncode == 78
-    assert sentence in output.decode()
-    assert "hunter2" not in output.decode()
+    code, _, errors = await run_pmp(["scheduler"], os.environ | site.variables, seconds=30)
+    assert code == 78
+    assert sentence in errors
+    assert "hunter2" not in errors

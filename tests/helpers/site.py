@@ -33,6 +33,7 @@ from handlers.secrets import new_private_key
 from messages.message import GROUPS
 from messages.ticket import TicketOpened
 from tests.helpers.databases import create_tables
+from tests.helpers.forked import Forked, run_pmp
 from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.topology import plan
@@ -43,6 +44,8 @@ from workers.settings import Settings, load_settings
 KILLER = "This ends the process"
 STUCK = "This never ends"
 SEALING_KEY = base64.b64encode(new_private_key()).decode()
+
+Process = asyncio.subprocess.Process | Forked
 
 
 def example_ticket(name: str, *, subject: str = "A question") -> TicketOpened:
@@ -125,7 +128,9 @@ class Site:
     folder: Path
     store: str
     more: dict[str, str] = field(default_factory=dict)
-    processes: list[asyncio.subprocess.Process] = field(default_factory=list)
+    processes: list[Process] = field(default_factory=list)
+    forks: bool = "PYTEST_VERSION" in os.environ
+    """Whether its processes skip the imports. Benchmarks, the campaign and the cluster start each interpreter anew."""
 
     @property
     def counted(self) -> Counted:
@@ -176,25 +181,26 @@ class Site:
         await declare(self.amqp_url, factory.management_of(self.settings()), plan())
         return self
 
-    async def launch(
-        self, *roles: str, amqp_url: str | None = None, struck: str | None = None
-    ) -> asyncio.subprocess.Process:
+    async def launch(self, *roles: str, amqp_url: str | None = None, struck: str | None = None) -> Process:
         """Start a process, by default with all roles. It may end before it is ready.
 
         ``struck``: see tests/fault/struck.py.
         """
         variables = os.environ | self.variables | ({"PMP_AMQP_URL": amqp_url} if amqp_url else {})
         module = "tests.helpers.site" if struck is None else "tests.fault.struck"
-        with (self.folder / "log").open("ab") as log:
-            process = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", module, *roles, env=variables | {"STRUCK": struck or ""}, stdout=log, stderr=log
-            )
+        variables["STRUCK"] = struck or ""
+        file = self.folder / "log"
+        if self.forks:
+            process = Forked(f"{module}:main", roles, variables, stdout=file, stderr=file)
+        else:
+            with file.open("ab") as log:
+                process = await asyncio.create_subprocess_exec(
+                    sys.executable, "-m", module, *roles, env=variables, stdout=log, stderr=log
+                )
         self.processes.append(process)
         return process
 
-    async def start(
-        self, *roles: str, amqp_url: str | None = None, struck: str | None = None
-    ) -> asyncio.subprocess.Process:
+    async def start(self, *roles: str, amqp_url: str | None = None, struck: str | None = None) -> Process:
         """Start a process and wait until it is ready."""
         process = await self.launch(*roles, amqp_url=amqp_url, struck=struck)
         ready = self.folder / f"ready-{process.pid}"
@@ -212,15 +218,15 @@ class Site:
         lines = [json.loads(line) for line in whole]
         return [line for line in lines if {"event": event, **fields}.items() <= line.items()]
 
-    def is_asleep(self, process: asyncio.subprocess.Process) -> bool:
+    def is_asleep(self, process: Process) -> bool:
         """Return whether a signal has stopped the process (proc(5): state T)."""
         return Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"
 
-    async def ended(self, process: asyncio.subprocess.Process) -> int:
+    async def ended(self, process: Process) -> int:
         """Wait until the process ends by itself. Return its exit code."""
         return await asyncio.wait_for(process.wait(), 40)
 
-    async def stop(self, process: asyncio.subprocess.Process, number: signal.Signals = signal.SIGTERM) -> int:
+    async def stop(self, process: Process, number: signal.Signals = signal.SIGTERM) -> int:
         """Send the signal, wait for the end of the process, and return its exit code."""
         if process.returncode is None:
             process.send_signal(number)
@@ -228,6 +234,10 @@ class Site:
 
     async def pmp(self, *argv: str) -> tuple[int, str]:
         """Run the command ``pmp``. Return its exit code and output."""
+        if self.forks:
+            code, said, errors = await run_pmp(argv, os.environ | self.variables)
+            sys.stderr.write(errors)
+            return code, said
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())", *argv,
             env=os.environ | self.variables, stdout=asyncio.subprocess.PIPE,

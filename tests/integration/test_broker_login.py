@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 from urllib.parse import urlsplit, urlunsplit
@@ -13,13 +12,12 @@ from urllib.parse import urlsplit, urlunsplit
 import pytest
 
 from messages.errors import Misconfigured
+from tests.helpers.forked import run_pmp
 from tests.helpers.servers import ask_management
 from tests.helpers.site import Site, example_ticket, site_on, until
 from tests.helpers.tcp_proxy import TcpProxy
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
-
-PMP = "import sys; from workers.cli import main; sys.exit(main())"
 
 
 @pytest.fixture
@@ -42,13 +40,10 @@ def wrong(amqp_url: str, what: str) -> str:
 async def test_a_role_that_is_refused_at_the_start_ends_with_78(site: Site, role: str, what: str) -> None:
     """The error names the wrong part of the address. It does not contain the password."""
     variables = os.environ | site.variables | {"PMP_AMQP_URL": wrong(site.amqp_url, what)}
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", PMP, role, env=variables, stderr=asyncio.subprocess.PIPE, cwd=site.folder
-    )
-    _, output = await asyncio.wait_for(process.communicate(), 30)
-    assert process.returncode == 78
-    assert f"RabbitMQ refuses the {what} in the AMQP URL" in output.decode()
-    assert "hunter2" not in output.decode()
+    code, _, errors = await run_pmp([role], variables, cwd=site.folder, seconds=30)
+    assert code == 78
+    assert f"RabbitMQ refuses the {what} in the AMQP URL" in errors
+    assert "hunter2" not in errors
 
 
 @pytest.mark.parametrize("what", ["login", "virtual host"])

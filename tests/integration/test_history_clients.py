@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from messages.dispensation import DispensationRecordSubmitted
+from tests.helpers.forked import run_pmp
 from tests.helpers.people import open_account
 from tests.helpers.records import know_drugs, record
 from tests.helpers.site import Site, site_on
@@ -50,6 +51,9 @@ async def site(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> AsyncIterator
 
 async def run(site: Site, *command: str, said: str = "", cwd: Path | None = None) -> tuple[int, str]:
     """Run a command as a person does. Return its exit code and all that it printed."""
+    if command[: len(PMP)] == PMP and not said:
+        code, out, errors = await run_pmp(command[len(PMP) :], os.environ | site.variables, cwd=cwd)
+        return code, errors + out
     process = await asyncio.create_subprocess_exec(
         *command, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
         env=os.environ | site.variables | {"AMQP_URL": site.amqp_url}, cwd=cwd,

@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import sys
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -20,6 +19,7 @@ import pytest
 
 from messages.mail import MailBounced
 from messages.ticket import TicketOpened
+from tests.helpers.forked import run_pmp
 from tests.helpers.site import example_ticket
 from tests.stories.conftest import Settle
 from tests.stories.system import RunningSystem
@@ -46,13 +46,7 @@ class Printed:
 
 async def pmp(system: RunningSystem, *argv: str) -> Printed:
     """Run a command as Ana. Its output must not name a patient."""
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())", *argv,
-        env=os.environ | system.site.variables | {"PMP_OPERATOR": "ana"}, stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
-    out, err = await asyncio.wait_for(process.communicate(), 30)
-    shown = Printed(process.returncode or 0, out.decode(), err.decode())
+    shown = Printed(*await run_pmp(argv, os.environ | system.site.variables | {"PMP_OPERATOR": "ana"}, seconds=30))
     assert UNSPEAKABLE not in shown.out + shown.err
     return shown
 

@@ -1,0 +1,79 @@
+"""Start processes as copies of one that has imported the product. The imports take longer than most processes' work.
+
+A copy is a real process with its own id, variables, signals and exit code. It shares nothing with the test.
+A test of the imports, or of how the interpreter starts or ends, needs ``sys.executable`` instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import multiprocessing
+import os
+import pkgutil
+import signal
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+_SERVER = multiprocessing.get_context("forkserver")
+_SERVER.set_forkserver_preload(["tests.helpers.preloaded"])
+
+
+class Forked:
+    """Call ``module:function`` with a list of words in a new process. Act like ``asyncio.subprocess.Process``.
+
+    ``stdout`` and ``stderr`` are files to which the process appends. The function's result is the exit code.
+    """
+
+    def __init__(self, function, words, variables, *, stdout, stderr, cwd=None):
+        for file in (stdout, stderr):
+            Path(file).touch()
+        arguments = (function, [str(word) for word in words], dict(variables), stdout, stderr, cwd or Path.cwd())
+        self._process = _SERVER.Process(target=_run, args=arguments, daemon=True)
+        self._process.start()
+        self.pid = self._process.pid
+
+    @property
+    def returncode(self):
+        return self._process.exitcode
+
+    def send_signal(self, number):
+        if self.returncode is not None:
+            raise ProcessLookupError
+        os.kill(self.pid, number)
+
+    def terminate(self):
+        self.send_signal(signal.SIGTERM)
+
+    def kill(self):
+        self.send_signal(signal.SIGKILL)
+
+    async def wait(self):
+        while self.returncode is None:
+            await asyncio.sleep(0.01)
+        return self.returncode
+
+
+async def run_pmp(words, variables, *, cwd=None, seconds=120):
+    """Run the command ``pmp`` to its end. Return its exit code, its output and its errors."""
+    with tempfile.TemporaryDirectory() as folder:
+        out, errors = Path(folder, "out"), Path(folder, "errors")
+        process = Forked("workers.cli:main", words, variables, stdout=out, stderr=errors, cwd=cwd)
+        try:
+            code = await asyncio.wait_for(process.wait(), seconds)
+        finally:
+            if process.returncode is None:
+                process.kill()
+        return code, out.read_bytes().decode(), errors.read_bytes().decode()
+
+
+def _run(function, words, variables, stdout, stderr, cwd):
+    os.environ.clear()
+    os.environ.update(variables)
+    time.tzset()
+    os.chdir(cwd)
+    for number, file in ((1, stdout), (2, stderr)):
+        with Path(file).open("ab") as opened:
+            os.dup2(opened.fileno(), number)
+    sys.exit(pkgutil.resolve_name(function)(words))

@@ -1,0 +1,15 @@
+"""Import what the processes of ``forked`` need. Only the process from which they are copied imports this module."""
+
+import gc
+import sys
+from importlib import import_module
+
+if sys.pycache_prefix:  # See tests/conftest.py. This process has inherited the option -B.
+    sys.dont_write_bytecode = False
+gc.disable()
+import_module("tests.fault.struck")
+for place, _ in import_module("workers.cli.commands").COMMANDS.values():
+    import_module(f"workers.cli.{place.partition(':')[0]}")
+import_module("handlers.registry").handlers()
+gc.freeze()  # A collection would copy every page of memory.
+gc.enable()
