@@ -196,8 +196,8 @@ def main(name, postgres_url):
     with tempfile.TemporaryDirectory() as folder:
         for engine, where in (("sqlite", f"{folder}/pmp.db"), ("postgres", postgres_url)):
             pmp(where, "migrate")
-            pmp(where, "drugs", "load", "--example")
             pmp(where, "drugs", "load", str(HERE / "product.txt"))
+            pmp(where, "drugs", "load", "--example")  # last, because loading a directory removes the examples
             if IS_FORMAT_1:
                 Path(folder, "strengths.csv").write_text("ndc,ingredient,strength\n004060512,oxycodone,5\n")
                 pmp(where, "strengths", f"{folder}/strengths.csv")
