@@ -35,6 +35,14 @@ async def head(tx: Transaction, *, lock: bool = False) -> Head:
     return Head(no, note_id, moment_or_none(noted_at), format_, migrations)
 
 
+async def free_head(tx: Transaction) -> Head | None:
+    """Lock and return the newest note. Return None at once if another transaction is making notes."""
+    if (row := await tx.row("journal.free_head")) is None:
+        return None
+    no, note_id, noted_at, format_, migrations = row
+    return Head(no, note_id, moment_or_none(noted_at), format_, migrations)
+
+
 async def move_head(tx: Transaction, to: Head) -> None:
     """Store which note is the newest."""
     noted_at = text_or_none(to.noted_at)

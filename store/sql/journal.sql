@@ -8,6 +8,14 @@ SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS 
 -- Only one process at a time makes notes.
 SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head FOR UPDATE
 
+-- name: free_head sqlite
+SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head
+
+-- name: free_head postgres
+-- A transaction that holds other locks must not wait for this one.
+SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head
+FOR UPDATE SKIP LOCKED
+
 -- name: move_head
 UPDATE journal_head SET note_no = :note_no, note_id = :note_id, noted_at = :noted_at, format = :format
 

@@ -6,6 +6,7 @@ from typing import Final
 
 import aio_pika
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, ChannelNotFoundEntity, PublishError
+from pamqp.commands import Basic
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
@@ -29,12 +30,16 @@ class JournalNotes:
         Raises:
             BrokerAway: it is unknown whether the journal has the note.
         """
-        message = aio_pika.Message(box, type=NOTE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
+        properties = Basic.Properties(message_type=NOTE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value)
         try:
             channel = await self._channel.open()
             with as_broker_away():
                 if box:
-                    await channel.default_exchange.publish(message, JOURNAL, timeout=_CONFIRM_SECONDS)
+                    raw_channel = await channel.get_underlay_channel()
+                    await raw_channel.basic_publish(
+                        box, routing_key=JOURNAL, properties=properties, mandatory=True, timeout=_CONFIRM_SECONDS,
+                        wait=False,  # for the socket. It still waits for the confirm.
+                    )  # fmt: skip
                 else:
                     await channel.declare_queue(JOURNAL, passive=True, timeout=_CONFIRM_SECONDS)
         except (PublishError, ChannelNotFoundEntity):

@@ -13,6 +13,7 @@ import secrets
 import tempfile
 import zlib
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -30,6 +31,8 @@ from workers.runtime.logs import place_of
 
 log = structlog.get_logger("pmp.journal")
 T = TypeVar("T")
+Sealed = Sequence[tuple[int, bytes]]
+"""Encrypted notes with their numbers, oldest first."""
 
 ROWS_BYTES_MAX: Final = 1024 * 1024
 """The most compressed bytes of rows in one note."""
@@ -107,15 +110,41 @@ class NoteWriter:
             if self._calls_served >= call:
                 return
             calls = self._calls
-            try:
+            with self._as_outage():
                 await self._publish()
-            except StoreUnusable:
-                raise
-            except Exception as error:  # whatever it is, no message caused it
-                self._is_behind = True
-                why = str(error) if isinstance(error, Transient) else f"{type(error).__name__} at {place_of(error)}."
-                raise StoreAway(f"No note can be written to the journal. {why}") from error
             self._calls_served, self._is_behind = calls, False
+
+    async def seal_within(self, tx: Transaction) -> Sealed | None:
+        """Make the note as the last step of a transaction, which saves a commit. Then give the result to ``publish``."""
+        if not self.is_on:
+            return None
+        with self._as_outage():
+            head = await journal.free_head(tx)
+            return None if head is None or head.format != head.migrations else await self._seal_after(tx, head)
+
+    async def publish(self, sealed: Sealed | None) -> None:
+        """Return when the journal has the transaction that called ``seal_within``, and all before it.
+
+        Raises:
+            StoreAway: as in ``flush``.
+        """
+        if sealed is None:
+            await self.flush()
+            return
+        async with self._lock:
+            with self._as_outage():
+                await self._send_all(sealed)
+
+    @contextmanager
+    def _as_outage(self) -> Iterator[None]:
+        try:
+            yield
+        except StoreUnusable:
+            raise
+        except Exception as error:  # whatever it is, no message caused it
+            self._is_behind = True
+            why = str(error) if isinstance(error, Transient) else f"{type(error).__name__} at {place_of(error)}."
+            raise StoreAway(f"No note can be written to the journal. {why}") from error
 
     async def catch_up(self) -> None:
         """Flush if that has never succeeded, or failed the last time. So nothing more is committed during an outage."""
@@ -142,9 +171,11 @@ class NoteWriter:
     async def _publish(self) -> None:
         if self.is_on is None:
             await self._find_journal()
-        if not self.is_on:
-            return
-        waiting = await self.store.write(self._seal)
+        if self.is_on:
+            await self._send_all(await self.store.write(self._seal))
+
+    async def _send_all(self, sealed: Sealed) -> None:
+        waiting = [(no, box) for no, box in sealed if no > self._confirmed and self.is_on]
         for no, box in waiting:
             if not await self.send(box):
                 log.error("journal_without_notes", reason="the journal was deleted")
@@ -155,13 +186,18 @@ class NoteWriter:
         if sum(len(box) for _, box in waiting) > _DELETE_AT_ONCE_BYTES:
             await self.store.write(lambda tx: journal.forget_notes(tx, self._confirmed))
 
-    async def _seal(self, tx: Transaction) -> list[tuple[int, bytes]]:
-        """Turn the captured changes into notes. Return all notes that are not known to be in the journal."""
+    async def _seal(self, tx: Transaction) -> Sealed:
         head = await journal.head(tx, lock=True)
-        await journal.forget_notes(tx, self._confirmed)
         if head.format != head.migrations:  # rows of other tables do not fit an older backup, so a new chain begins
             await changes.start_capturing(tx)
             head = replace(head, note_id="", format=head.migrations)
+        return await self._seal_after(tx, head)
+
+    async def _seal_after(self, tx: Transaction, head: Head) -> Sealed:
+        """Turn the captured changes into notes. Return all notes that are not known to be in the journal."""
+        confirmed = self._confirmed = min(self._confirmed, head.note_no)  # a failover can lose the newest notes
+        await journal.forget_notes(tx, confirmed)
+        waiting = [] if head.note_no == confirmed else await journal.notes(tx)
         lines = await changes.take(tx)
         if lines or not head.note_id:
             packer, packed = zlib.compressobj(1), bytearray()
@@ -175,10 +211,11 @@ class NoteWriter:
                 note = Note(
                     head.note_no + 1, secrets.token_hex(12), head.note_id, now, end >= len(packed), bytes(packed[start:end])
                 )  # fmt: skip
-                await journal.add_note(tx, note.no, note.sealed(self.keys))
+                waiting.append((note.no, note.sealed(self.keys)))
+                await journal.add_note(tx, *waiting[-1])
                 head = replace(head, note_no=note.no, note_id=note.note_id, noted_at=now)
             await journal.move_head(tx, head)
-        return await journal.notes(tx)
+        return waiting
 
     async def _stop(self) -> None:
         async def unit(tx: Transaction) -> None:

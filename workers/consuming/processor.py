@@ -31,7 +31,7 @@ from store.messaging import deferred, inbox
 from store.messaging.inbox import Claimed
 from workers.consuming.answers import accepted
 from workers.consuming.attempt import SERVICE_AWAY, Attempt, Dead, PreparedMessage, Wait, after_failure, reason_of
-from workers.consuming.notes import NoteWriter
+from workers.consuming.notes import NoteWriter, Sealed
 from workers.consuming.outcome_writer import OutcomeWriter, Summary, body_to_keep
 from workers.runtime import metrics
 from workers.runtime.logs import places
@@ -131,15 +131,20 @@ class Processor:
         if self.notes is not None:
             await self.notes.catch_up()
         now = self.clock()
+
+        async def unit(tx: Transaction) -> tuple[Summary, Sealed | None]:
+            summary = await self.write_outcomes(tx, attempt, messages, now)
+            return summary, None if self.notes is None else await self.notes.seal_within(tx)
+
         with metrics.BATCH_SECONDS.time():
-            summary = await self.store.write(lambda tx: self.write_outcomes(tx, attempt, messages, now))
+            summary, sealed = await self.store.write(unit)
         metrics.count_messages(summary.outcomes)
         if attempt.deferred is None:
             metrics.observe_waits((one.envelope.sent_at for one in messages), self.clock())
         # This writes the log after the acknowledgement, which needs several turns of the loop.
         asyncio.get_running_loop().call_later(0.002, _log_outcomes, summary)
         if self.notes is not None:
-            await self.notes.flush()
+            await self.notes.publish(sealed)
         if summary.has_new_work:
             self.wake()
         if summary.private_answers:  # together, so that they wait for the store only once

@@ -217,6 +217,10 @@ class QueueConsumer:
                 raise
             self._unstored = ()
 
+        if not self._unstored:  # setting up the retries takes time, and few batches need them
+            with suppress(StoreAway):
+                await attempt()
+                return
         await retrying(StoreAway, stop=stop)(attempt)
 
     async def _wait_for_store(self) -> bool:

@@ -1,5 +1,6 @@
 """Notes restore every row, wait for the journal, and say what is missing."""
 
+import asyncio
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -110,6 +111,31 @@ async def test_notes_restore_every_row(any_site, bench):  # noqa: F811
 
     await replace(site.processor, store=site.backup, notes=None).process(Attempt([ticket("d")], BEGIN))
     assert await rows(site.backup, "SELECT ticket_id FROM tickets ORDER BY no") == [("a",), ("c",), ("d",)]
+
+
+async def test_a_message_and_its_note_share_one_commit(any_site, monkeypatch):
+    site, write, commits = any_site, any_site.store.write, []
+    monkeypatch.setattr(site.store, "write", lambda unit: commits.append(unit) or write(unit))
+    await site.process(ticket("a"))
+    assert (len(commits), len(site.journal)) == (1, 2)
+
+
+async def test_messages_that_commit_at_the_same_time_are_all_in_the_chain(any_site):
+    site = any_site
+    await asyncio.gather(*(site.process(ticket(name), replace(ticket(name * 2), body=b"{")) for name in "abcd"))
+    assert await site.recover() == []
+    assert await rows(site.backup, "SELECT count(*) FROM inbox") == [(8,)]
+    assert await contents(site.backup) == await contents(site.store)
+
+
+async def test_after_a_failover_has_lost_notes_the_next_ones_are_published(site):
+    head = await site.store.read(journal.head)
+    for name in "ab":
+        await site.process(ticket(name))
+    await change(site.store, "DELETE FROM journal_notes")
+    await site.store.write(lambda tx: journal.move_head(tx, head))
+    await site.process(ticket("c"))
+    assert len(site.journal) == 4
 
 
 async def test_rows_that_fill_several_notes_are_restored_together(site):
