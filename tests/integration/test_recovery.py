@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import json
 import shutil
+import socket
 from pathlib import Path
 
 from tests.fault.load import each_once, publish, tickets
+from tests.helpers.databases import rows
 from tests.helpers.site import site_on
 from workers import factory
 from workers.broker.declare import changes, declare
+from workers.broker.journal_notes import JournalNotes
 from workers.broker.topology import JOURNAL, plan
+from workers.consuming.notes import NoteWriter
 from workers.local.rabbitmq import Broker
 
 
@@ -96,3 +100,35 @@ async def test_a_journal_that_is_missing_or_begins_too_late_is_a_fault(
         assert (code, json.loads(told)) == (0, {"checked": len(findings)})
     finally:
         await site.stop_all()
+
+
+async def test_a_command_publishes_its_own_note_or_warns(rabbitmq, amqp_url, tmp_path, capfd):
+    """No process runs. A command on a restored backup must not hide the real database's notes."""
+    site = site_on(rabbitmq, amqp_url, tmp_path)
+    await declare(site.amqp_url, factory.management_of(site.settings()), plan(), journal=True)
+    async with factory.open_store(site.settings()) as store:
+        notes = JournalNotes(amqp_url)
+        await NoteWriter(store, site.settings().private_keys(), factory.now, notes.send).flush()
+        await notes.close()
+        await store.backup(tmp_path / "night.db")
+
+    async def warning_of_pause(part):
+        assert (await site.pmp("pause", part, "--why", "A test."))[0] == 0
+        return capfd.readouterr().err
+
+    assert "warning" not in await warning_of_pause("mail")
+    site.store = str(shutil.copy(tmp_path / "night.db", tmp_path / "too-early.db"))
+    assert "If this is a restored backup" in await warning_of_pause("publish")
+
+    site.store = str(tmp_path / "night.db")
+    code, told = await site.pmp("recover", "--json")
+    assert (code, json.loads(told)["findings"]) == (0, [])
+    async with factory.open_store(site.settings()) as store:
+        assert await rows(store, "SELECT part FROM paused") == [("mail",)]
+
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        site.amqp_url = f"amqp://pmp:secret@127.0.0.1:{closed.getsockname()[1]}/"
+        warning = await warning_of_pause("publish")
+    assert "NOT in the journal" in warning
+    assert "repeat this command after the recovery" in warning

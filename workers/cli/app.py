@@ -7,7 +7,7 @@ import os
 import select
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, datetime, tzinfo
 from importlib import metadata
 from pathlib import Path
@@ -20,6 +20,7 @@ from messages.errors import Misconfigured, PmpError, Transient
 from store import age
 from store.contract import Conflict, Store, is_postgres
 from workers.cli.commands import COMMANDS
+from workers.cli.noting import noted
 from workers.cli.output import hint, print_json, progress_bar, say
 from workers.factory import now, open_store, operator_of, use_patient_secret
 from workers.local.site_file import running_site
@@ -144,6 +145,13 @@ async def existing_store(settings: Settings) -> AsyncIterator[Store]:
         await store.read(age.refuse_newer_store)
         await store.read(age.refuse_older_store)
         await use_patient_secret(store)
+        yield store
+
+
+@asynccontextmanager
+async def store_to_change(settings: Settings, *, dry_run: bool = False) -> AsyncIterator[Store]:
+    """Open the store like ``existing_store``. At the end, put the changes into the journal or warn."""
+    async with existing_store(settings) as store, nullcontext() if dry_run else noted(settings, store):
         yield store
 
 
@@ -273,7 +281,7 @@ async def act(
         raise WrongUse("Filters go with --all-matching, not with numbers.")
     settings = site_settings()
     decided, (done, missed_field) = decision(settings, why), words
-    async with existing_store(settings) as store:
+    async with store_to_change(settings, dry_run=dry_run) as store:
         chosen = await matching(store) if matching else numbers
         if dry_run:
             changed = await action.possible(store, chosen)

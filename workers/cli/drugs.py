@@ -21,7 +21,7 @@ from messages.files.text import lines_of
 from messages.identifiers import normalise_ndc
 from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug, in_force
-from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings
+from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings, store_to_change
 from workers.cli.drug_loads import download, print_report, read_file, read_stream
 from workers.cli.files import read
 from workers.cli.output import hint, print_json, print_list, say
@@ -43,7 +43,7 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
     """
     settings = site_settings()
     files = DrugFiles(settings.programme.ndc_digits)
-    async with existing_store(settings) as store:
+    async with store_to_change(settings, dry_run=dry_run) as store:
         with TemporaryFile() as file:
             download(settings.drug_directory_url, file, exempt=settings.unverified_hosts, quiet=json)
             read_stream(file, "the download", files, quiet=json)
@@ -85,7 +85,7 @@ async def load(
         raise WrongUse("Name a file, or use --example.")
     settings = site_settings()
     found = DrugFiles(settings.programme.ndc_digits)
-    async with existing_store(settings) as store:
+    async with store_to_change(settings, dry_run=dry_run) as store:
         if example:
             add_examples(found)
         for file in files or ():
@@ -103,7 +103,7 @@ async def revert(
     digits = entry_digits(ndc, settings.programme.ndc_digits)
     if digits is None:
         raise WrongUse("Write a product as 0093-0058, or a package as 0093-0058-01.")
-    async with existing_store(settings) as store:
+    async with store_to_change(settings) as store:
         if not await drug_changes.take_back(store, digits, now=now()):
             raise Permanent(f"{digits} has no correction. `pmp drugs list --corrections` shows those that exist.")
     if json:
@@ -158,7 +158,7 @@ async def strengths(
     settings = site_settings()
     lines = lines_of(BytesIO(read(file)))
     given = read_strengths(lines, ndc_digits=settings.programme.ndc_digits)
-    async with existing_store(settings) as store:
+    async with store_to_change(settings) as store:
         entries = (await store.read(store_drugs.contents)).entries
         own = {  # the other packages follow their products
             ndc: completed(entry.drug) for ndc, entry in entries.items() if in_force(entries, ndc) is entry.drug

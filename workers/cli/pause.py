@@ -10,7 +10,16 @@ from handlers.sweeps import sweeps
 from messages.message import families
 from store.operations import paused
 from workers.broker.topology import plan
-from workers.cli.app import AT_FAULT, GOOD, AsJson, Why, WrongUse, decision, existing_store, site_settings
+from workers.cli.app import (
+    AT_FAULT,
+    GOOD,
+    AsJson,
+    Why,
+    WrongUse,
+    decision,
+    site_settings,
+    store_to_change,
+)
 from workers.cli.output import print_json, say
 
 Part = Annotated[
@@ -41,7 +50,7 @@ async def _change(part: str, why: str, *, json: bool, is_pause: bool) -> int:
     settings = site_settings()
     decided = decision(settings, why)
     change = paused.pause if is_pause else paused.resume
-    async with existing_store(settings) as store:
+    async with store_to_change(settings) as store:
         done = await store.write(
             lambda tx: change(tx, part, operator=decided.operator, why=decided.why, now=decided.now())
         )

@@ -27,6 +27,7 @@ from workers.cli.app import (
     existing_store,
     own_settings,
     site_settings,
+    store_to_change,
     warn,
 )  # fmt: skip
 from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
@@ -163,7 +164,7 @@ async def sweep(
     day = _day(on) if on else today
     if day > today and not dry_run:
         raise WrongUse("Future dates need --dry-run.")
-    async with existing_store(settings) as store:
+    async with store_to_change(settings, dry_run=dry_run) as store:
         scheduler = Scheduler(store, programme, now, settings.machine)
         if dry_run:
             notices = await scheduler.rehearse_sweep(found, day)

@@ -7,7 +7,7 @@ happened. Messages are processed again only where notes are missing, and their o
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import groupby
@@ -22,12 +22,13 @@ from messages.message import is_private
 from store.contract import Transaction
 from store.messaging import inbox
 from store.messaging.inbox import Key
+from store.operations import journal
 from store.operations.journal import Finding
 from workers.broker.connection import connected, kind_of, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.journal_notes import NOTE
 from workers.broker.topology import JOURNAL
-from workers.consuming.notes import ROWS_BYTES_MAX, Chain
+from workers.consuming.notes import ROWS_BYTES_MAX, Chain, Note
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
@@ -37,6 +38,7 @@ END: Final = "journal.end"
 """The type of a message that marks the end. A stream itself never ends."""
 _KEPT = timedelta(days=8)
 """The journal has no older message."""
+_CLOCKS_DIFFER = timedelta(seconds=5)
 _FINDINGS = {
     "decided_again": "Messages without a note were decided again, and their outcomes can differ",
     "not_done": "Of these, some were refused, failed or still wait",
@@ -159,6 +161,23 @@ class Replay:
         """Return when a message was sent. Without a time it runs with the one before it. Nobody can choose a time far away."""
         now = self.processor.clock()
         return self._at if envelope.sent_at is None else min(max(envelope.sent_at, now - _KEPT), now)
+
+
+async def is_ahead(processor: Processor, amqp_url: str, machine: str, keys: Mapping[str, bytes]) -> bool | None:
+    """Return whether the journal may have later notes than the store, as after a restore. Return None if there is no journal."""
+    head, newest, has_unreadable = await processor.store.read(journal.head), 0, False
+
+    async def handle(batch: Sequence[Delivered]) -> None:
+        nonlocal newest, has_unreadable
+        for one in batch:
+            if _is_ours(one) and one.properties.get("type") == NOTE:
+                note = Note.opened(one.body, keys)
+                has_unreadable = note is None  # an earlier one may have a key that was retired since
+                newest = newest if note is None else max(newest, note.no)
+
+    if not await _read(processor, amqp_url, machine, head.noted_at and head.noted_at - _CLOCKS_DIFFER, handle):
+        return None
+    return has_unreadable or newest > (await processor.store.read(journal.head)).note_no  # processes may have gone on
 
 
 def _is_ours(one: Delivered) -> bool:
