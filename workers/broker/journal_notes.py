@@ -36,7 +36,7 @@ class JournalNotes:
             with as_broker_away():
                 if box:
                     raw_channel = await channel.get_underlay_channel()
-                    await raw_channel.basic_publish(
+                    await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`
                         box, routing_key=JOURNAL, properties=properties, mandatory=True, timeout=_CONFIRM_SECONDS,
                         wait=False,  # for the socket. It still waits for the confirm.
                     )  # fmt: skip
