@@ -15,6 +15,7 @@ import structlog
 from hypothesis import HealthCheck, settings
 
 from handlers.reviews.patient_identity import use_secret
+from tests.helpers import forked
 from tests.helpers.databases import create_tables
 from tests.helpers.declared import undeclared, watch_handlers
 from tests.helpers.postgres import Database, postgres_with_template
@@ -47,8 +48,9 @@ watch_handlers()
 
 
 def pytest_collection_finish():
-    """Keep the modules and the collected tests out of later searches for cycles."""
+    """Keep the modules and the collected tests out of later searches for cycles, and prepare quick starts."""
     gc.freeze()
+    forked.prepare()
 
 
 @pytest.fixture(autouse=True)

@@ -14,10 +14,26 @@ import signal
 import sys
 import tempfile
 import time
+from functools import cache
+from multiprocessing import forkserver
 from pathlib import Path
+from unittest.mock import patch
 
 _SERVER = multiprocessing.get_context("forkserver")
-_SERVER.set_forkserver_preload(["tests.helpers.preloaded"])
+_VARIABLES_WITHOUT_A_TEST = {}
+
+
+def prepare():
+    """Say what is imported ahead. Call this after all other imports: the campaign uses the same server, and names less."""
+    _SERVER.set_forkserver_preload(["tests.helpers.preloaded"])
+    _VARIABLES_WITHOUT_A_TEST.update(os.environ)
+
+
+@cache
+def _start_server():
+    """Start it without the test's variables. It outlives the test, and the campaign's processes inherit them."""
+    with patch.dict(os.environ, _VARIABLES_WITHOUT_A_TEST, clear=True):
+        forkserver.ensure_running()
 
 
 class Forked:
@@ -31,6 +47,7 @@ class Forked:
             Path(file).touch()
         arguments = (function, [str(word) for word in words], dict(variables), stdout, stderr, cwd or Path.cwd())
         self._process = _SERVER.Process(target=_run, args=arguments, daemon=True)
+        _start_server()
         self._process.start()
         self.pid = self._process.pid
 
