@@ -20,6 +20,7 @@ from pydantic import (
     ConfigDict,
     Field,
     GetCoreSchemaHandler,
+    JsonValue,
     SerializerFunctionWrapHandler,
     StringConstraints,
 )
@@ -94,6 +95,10 @@ class Message(BaseModel):
     """The codes with which the handler refuses, defers or partly accepts the message. Those of base classes count too."""
     events: ClassVar[Mapping[str, Mapping[str, str] | None]] = publishes()
     """The events that the handler can send. Those of base classes count too."""
+    returns: ClassVar[type[BaseModel] | None] = None
+    """The type of the answer's ``result``. For a kind with an ``answer_key``, it is the content of ``result.sealed``."""
+    refuses_with: ClassVar[type[BaseModel] | None] = None
+    """The type of the ``result`` that some refusals carry."""
     sample: ClassVar[str] = ""
     """A valid body in JSON, from which `make docs` writes the file in ``samples/``. Empty: that file is written by hand."""
 
@@ -137,6 +142,16 @@ class Part(BaseModel):
     """The base class of values inside a message. They are checked like the message itself."""
 
     model_config = ConfigDict(frozen=True, strict=True, extra="forbid", allow_inf_nan=False, hide_input_in_errors=True)
+
+
+class Result(BaseModel):
+    """The base class of the results in answers. Unknown fields are ignored, because a later release may add some."""
+
+    model_config = ConfigDict(frozen=True, hide_input_in_errors=True, use_attribute_docstrings=True)
+
+    def as_json(self) -> dict[str, JsonValue]:
+        """Return the result as an answer carries it."""
+        return self.model_dump(mode="json")
 
 
 @dataclass(frozen=True, slots=True)
