@@ -32,6 +32,7 @@ from workers.broker.journal_notes import JournalNotes
 from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, plan, queues_of
 from workers.consuming.attempt import Attempt, Dead
 from workers.consuming.deferred import DeferredProcessor
+from workers.consuming.journal import refuse_unrecovered_backup
 from workers.consuming.notes import NotedStore, NoteWriter
 from workers.consuming.pauses import LOOK_SECONDS, Pauses
 from workers.consuming.processor import Processor
@@ -100,6 +101,8 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         stack.enter_context(_signals(stopping))
         if "worker" in roles or "relay" in roles:
             await refuse_wrong_login(settings.amqp_url.get_secret_value())
+        if url := settings.amqp_url.get_secret_value():
+            await refuse_unrecovered_backup(processor, url, settings.machine, settings.private_keys())
         watchdog = stack.enter_context(Watchdog(settings.handler_seconds))
         failures = Failures(store, now, settings.machine)
         serve = partial(run_until_stopped, wake_signal=wake_signal, stopping=stopping, failures=failures)

@@ -39,6 +39,7 @@ async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_
             file.unlink()
 
         shutil.copy(backup, database)
+        assert (await site.pmp("run"))[0] == 78, "a process that starts too early would hide the lost work"
         code, told = await site.pmp("recover", "--json")
         found = json.loads(told)
         assert (code, found["read"], found["new"]) == (0, 60, 30)

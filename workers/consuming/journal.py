@@ -6,6 +6,7 @@ happened. Messages are processed again only where notes are missing, and their o
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -14,10 +15,12 @@ from itertools import groupby
 from typing import Final
 
 import aio_pika
+import structlog
 from aio_pika.exceptions import PublishError
 
 from handlers.needs import shown_kind
 from messages.envelope import Envelope
+from messages.errors import Misconfigured, Transient
 from messages.message import is_private
 from store.contract import Transaction
 from store.messaging import inbox
@@ -34,11 +37,15 @@ from workers.consuming.quarantine import Delivery, Quarantine
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.runtime.service_loop import Failures
 
+log = structlog.get_logger("pmp.journal")
+
 END: Final = "journal.end"
 """The type of a message that marks the end. A stream itself never ends."""
 _KEPT = timedelta(days=8)
 """The journal has no older message."""
 _CLOCKS_DIFFER = timedelta(seconds=5)
+_START_SECONDS = 20.0
+"""How long a starting process reads the journal. It must also start while RabbitMQ is away or has an alarm."""
 _FINDINGS = {
     "decided_again": "Messages without a note were decided again, and their outcomes can differ",
     "not_done": "Of these, some were refused, failed or still wait",
@@ -178,6 +185,35 @@ async def is_ahead(processor: Processor, amqp_url: str, machine: str, keys: Mapp
     if not await _read(processor, amqp_url, machine, head.noted_at and head.noted_at - _CLOCKS_DIFFER, handle):
         return None
     return has_unreadable or newest > (await processor.store.read(journal.head)).note_no  # processes may have gone on
+
+
+async def refuse_unrecovered_backup(
+    processor: Processor, amqp_url: str, machine: str, keys: Mapping[str, bytes]
+) -> None:
+    """Keep a process from continuing a restored backup: its notes would hide the lost work from `pmp recover`.
+
+    Raises:
+        Misconfigured: the journal has notes that follow the store's newest one.
+    """
+    with await Chain.after(processor.store, keys) as chain:
+        if chain.backup.noted_at is None or not chain.backup.note_id:
+            return
+
+        async def handle(batch: Sequence[Delivered]) -> None:
+            for one in batch:
+                if _is_ours(one) and one.properties.get("type") == NOTE:
+                    chain.add(one.body)
+
+        try:
+            async with asyncio.timeout(_START_SECONDS):
+                await _read(processor, amqp_url, machine, chain.backup.noted_at - _CLOCKS_DIFFER, handle)
+        except (Transient, TimeoutError):
+            log.warning("journal_not_compared", reason="the journal could not be read to its end")
+        if chain.has_notes and (await processor.store.read(journal.head)).note_id == chain.backup.note_id:
+            raise Misconfigured(
+                "The journal has later changes than this database, so it is a restored backup or has lost commits. "
+                "Run `pmp recover` first."
+            )
 
 
 def _is_ours(one: Delivered) -> bool:

@@ -283,6 +283,11 @@ class Chain:
     def __exit__(self, *_: object) -> None:
         self._file.close()
 
+    @property
+    def has_notes(self) -> bool:
+        """Return whether there is something to restore."""
+        return bool(self._tip)
+
     def add(self, box: bytes) -> None:
         """Take the next note of the journal. A note may come more than once."""
         note = Note.opened(box, self.keys) if box else None
