@@ -93,9 +93,8 @@ class Publishers:
         Raises:
             NotAuthorised: the sender may not speak for that person's group.
         """
-        if not message.acted_by:
+        if not (field := message.acting):
             return
-        field = message.acting
         group = message.acted_by[field]
         if not self._may_speak_for(sender, group):
             raise NotAuthorised(

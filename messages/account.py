@@ -10,6 +10,7 @@ from messages.message import (
     Day,
     Email,
     Line,
+    LongProse,
     Message,
     Moment,
     PersonName,
@@ -219,7 +220,7 @@ class AccountReinstated(FromAdministrator):
 
 
 class AccountTermsPublished(Message):
-    """An administrator publishes new terms of use, which take effect on a date (rule 26)."""
+    """An administrator publishes new terms of use, which take effect on a date (rule 26). ``text`` is what users read."""
 
     about = "version"
     acted_by = person(administrator="administrators")
@@ -229,6 +230,7 @@ class AccountTermsPublished(Message):
     version: ShortLine
     effective_on: Day
     administrator: Email
+    text: LongProse | None = None
 
 
 class AccountTermsAccepted(FromUser):

@@ -2,19 +2,33 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from pydantic import Field, JsonValue, StringConstraints, model_validator
 
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
-from messages.message import Day, Email, Message, Moment, Reference, codes, person
+from messages.lists.terms import ListedTerms
+from messages.message import Day, Email, Line, Message, Moment, Reference, ShortLine, codes, person
 from messages.registration import Applicant
 
 ListName = Literal[
-    "reviews_due", "alerts", "delegates", "tickets", "submissions", "open_errors", "missing_days", "registration",
-    "registrations", "open_tickets", "conduct_cases", "posted_alerts",
-]  # fmt: skip
+    "alerts",
+    "conduct_cases",
+    "delegates",
+    "missing_days",
+    "open_errors",
+    "open_tickets",
+    "posted_alerts",
+    "registration",
+    "registrations",
+    "reviews_due",
+    "submissions",
+    "terms",
+    "tickets",
+]
+PUBLIC_LISTS: Final = frozenset({"programme", "terms"})
+"""The lists that need no reader."""
 Mark = Annotated[str, StringConstraints(max_length=200, pattern=r"^[\x20-\x7e]+$")]
 """The place where a page begins, from ``next`` in the page before."""
 
@@ -22,7 +36,8 @@ Mark = Annotated[str, StringConstraints(max_length=200, pattern=r"^[\x20-\x7e]+$
 class ListRequested(Message):
     """A user reads a list, such as the reviews that are due.
 
-    ``reader`` is an account, ``applicant`` a registration, ``administrator`` an e-mail address. Exactly one of them has a value.
+    ``reader`` is an account, ``applicant`` a registration, ``administrator`` an e-mail address. Exactly one of them has a value,
+    or none for a public list. ``state`` and ``search`` narrow the lists that offer them.
     A delegate names the supervisor in ``on_behalf_of``. ``only`` selects the row with this id. ``after`` begins a further page.
     """
 
@@ -40,11 +55,19 @@ class ListRequested(Message):
     on_behalf_of: Reference | None = None
     only: Mark | None = None
     after: Mark | None = None
+    state: ShortLine | None = None
+    search: Line | None = None
     answer_key: AnswerKey
+
+    @property
+    def acting(self) -> str:
+        """Return the name of the field with the reader. Empty if nobody is named."""
+        return next((name for name in self.acted_by if getattr(self, name) is not None), "")
 
     @model_validator(mode="after")
     def _has_one_reader(self) -> ListRequested:
-        if sum(one is not None for one in (self.reader, self.applicant, self.administrator)) != 1:
+        named = sum(getattr(self, name) is not None for name in self.acted_by)
+        if named > 1 or (named == 0 and self.list not in PUBLIC_LISTS):
             raise ValueError("needs exactly one of reader, applicant and administrator")
         return self
 
@@ -231,9 +254,18 @@ class MissingDays(Shown):
 
 
 Item = (
-    DueReview | RaisedAlert | PostedAlert | DelegateLink | ListedTicket | ConductCase | ListedRegistration
-    | Submission | OpenError | MissingDays
-)  # fmt: skip
+    ConductCase
+    | DelegateLink
+    | DueReview
+    | ListedRegistration
+    | ListedTerms
+    | ListedTicket
+    | MissingDays
+    | OpenError
+    | PostedAlert
+    | RaisedAlert
+    | Submission
+)
 
 
 class ListPage(Shown):

@@ -225,6 +225,9 @@ Phone = Annotated[str, StringConstraints(max_length=60, pattern=r"^[0-9 ()+.\-]+
 Prose = Annotated[str, StringConstraints(min_length=1, max_length=4000), AfterValidator(_prose)]
 """A text of several lines."""
 
+LongProse = Annotated[str, StringConstraints(min_length=1, max_length=50_000), AfterValidator(_prose)]
+"""A text of several pages."""
+
 Reference = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._:-]{0,63}$")]
 """An id that the sender chose, for example of a registration, account or ticket."""
 

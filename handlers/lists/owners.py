@@ -20,6 +20,7 @@ from store.registration import registrations
 from store.reviews import reviews
 
 READERS: Final[Mapping[str, str]] = MappingProxyType({
+    "anyone": "anyone: no reader is needed",
     "prescriber": "`reader`: a prescriber, or a delegate with `on_behalf_of`",
     "account": "`reader`: any account",
     "requester": "`reader` or `applicant`: who opened them",
@@ -28,6 +29,11 @@ READERS: Final[Mapping[str, str]] = MappingProxyType({
     "submitter": "the sender itself, or `reader`: the person who gets its reports",
 })  # fmt: skip
 """The field that names the reader of a list, by the name of the function that checks it."""
+
+
+async def anyone(_: AnyContext) -> Sequence[str]:
+    """Return one owner for all rows of a public list."""
+    return [""]
 
 
 async def prescriber(context: AnyContext) -> Sequence[str]:

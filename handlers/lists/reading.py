@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypedDict, TypeVar, Unpack
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.deadlines import overdue_cover
@@ -35,7 +36,7 @@ _PAST_ALL_DAYS: Final = "9999"
 class ReadableList:
     """One list: whose rows, how a row is shown, and the size of a page.
 
-    Its query is the statement ``lists.<name>``. It reads the rows of one owner behind a mark, the key by which they are sorted.
+    Its query reads the rows of one owner behind a mark, the key by which they are sorted.
 
     ``first`` is the mark before the first page. It is a number or a text, as the marks of the query are.
     """
@@ -44,25 +45,43 @@ class ReadableList:
     build: Build
     page: int
     first: str | int
+    query: str | Callable[[ListRequested], str] = ""
+    """The statement, or a function that chooses it, so that each filter has its index. Empty: ``lists.<name>``."""
+    states: tuple[str, ...] = ()
+    """The values that ``state`` may have."""
+    is_searchable: bool = False
 
 
 readable: dict[str, ReadableList] = {}
 """All lists by name."""
 
 
-def newest_first(owners: Owners, *, page: int, by_day: bool = False) -> Callable[[B], B]:
+class Options(TypedDict, total=False):
+    """What a list may have besides its owners and its order. ``ReadableList`` explains them."""
+
+    query: str | Callable[[ListRequested], str]
+    states: tuple[str, ...]
+    is_searchable: bool
+
+
+def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: Unpack[Options]) -> Callable[[B], B]:
     """Register a list. The function has its name, and returns what the reader sees of some rows."""
-    return _register(owners, page, _PAST_ALL_DAYS if by_day else _NUMBER_MAX)
+    return _register(owners, page, _PAST_ALL_DAYS if by_day else _NUMBER_MAX, options)
 
 
-def oldest_first(owners: Owners, *, page: int) -> Callable[[B], B]:
+def oldest_first(owners: Owners, *, page: int, **options: Unpack[Options]) -> Callable[[B], B]:
     """Register a list whose first rows are the most urgent ones."""
-    return _register(owners, page, "")
+    return _register(owners, page, "", options)
 
 
-def _register(owners: Owners, page: int, first: str | int) -> Callable[[B], B]:
+def computed(owners: Owners) -> Callable[[B], B]:
+    """Register a list of one page that has no query of its own. The function gets no rows."""
+    return _register(owners, 0, "", {})
+
+
+def _register(owners: Owners, page: int, first: str | int, options: Options) -> Callable[[B], B]:
     def register(build: B) -> B:
-        readable[build.__name__] = ReadableList(owners, build, page, first)
+        readable[build.__name__] = ReadableList(owners, build, page, first, **options)
         return build
 
     return register
@@ -88,18 +107,36 @@ async def _read(context: AnyContext) -> ListPage:
     message = context.message
     one = readable[message.list]
     owners = await one.owners(context)
-    values = {"most": one.page + 1, "after": _after(message.after, one.first), "only": message.only or ""}
-    rows = [
-        row
-        for owner in owners
-        for row in await context.tx.rows(f"lists.{message.list}", owner=owner, **values, **_days(context))
-    ]
-    if len(owners) > 1:
-        rows.sort(key=lambda row: row["mark"], reverse=one.first != "")
+    filters = _filters(one, message)
+    rows = await _rows(context, one, owners, filters) if one.page else []
     items = await one.build(context, rows[: one.page])
     await _note_patients(context, items)
     following = str(rows[one.page - 1]["mark"]) if len(rows) > one.page else None
     return ListPage(message_id=context.envelope.own_id, list=message.list, items=tuple(items), next=following)
+
+
+async def _rows(context: AnyContext, one: ReadableList, owners: Sequence[str], filters: Mapping[str, str]) -> list[Row]:
+    """Return the rows of a page, and at least one more if another page follows."""
+    message = context.message
+    query = one.query(message) if callable(one.query) else one.query or f"lists.{message.list}"
+    values = {"most": one.page + 1, "after": _after(message.after, one.first), **filters, **_days(context)}
+    rows = [row for owner in owners for row in await context.tx.rows(query, owner=owner, **values)]
+    if len(owners) > 1:
+        rows.sort(key=lambda row: row["mark"], reverse=one.first != "")
+    return rows
+
+
+def _filters(one: ReadableList, message: ListRequested | DispensationListRequested) -> Mapping[str, str]:
+    """Return the filters as the queries take them: empty if not given, and ``search`` also as a pattern for LIKE."""
+    state, search = (message.state, message.search) if isinstance(message, ListRequested) else (None, None)
+    if state and state not in one.states:
+        offered = f"one of {', '.join(one.states)}" if one.states else "no state"
+        raise Refuse("not_valid", f"This list takes {offered}.", field="state")
+    if search and not one.is_searchable:
+        raise Refuse("not_valid", "This list cannot be searched.", field="search")
+    words = " ".join((search or "").lower().split())
+    pattern = "%" + re.sub(r"[!%_]", r"!\g<0>", words) + "%"
+    return {"only": message.only or "", "state": state or "", "search": words, "pattern": pattern}
 
 
 def _after(mark: str | None, first: str | int) -> str | int:

@@ -17,10 +17,15 @@ class Terms:
     effective_on: date
 
 
-async def publish(tx: Transaction, version: str, effective_on: date, *, by: str, now: datetime) -> bool:
+async def publish(
+    tx: Transaction, version: str, effective_on: date, *, by: str, now: datetime, text: str | None = None
+) -> bool:
     """Store a new version. Return False if it exists already."""
     values = values_of("terms.publish", version=version, effective_on=effective_on, published_at=now, published_by=by)
-    return await tx.run("terms.publish", **values) == 1
+    is_new = await tx.run("terms.publish", **values) == 1
+    if is_new and text is not None:
+        await tx.run("terms.add_text", version=version, text=text)
+    return is_new
 
 
 async def get(tx: Transaction, version: str) -> Terms | None:

@@ -4,6 +4,9 @@ INSERT INTO terms (version, effective_on, published_at, published_by)
 VALUES (:version, :effective_on, :published_at, :published_by)
 ON CONFLICT (version) DO NOTHING
 
+-- name: add_text
+UPDATE terms SET text = :text WHERE version = :version
+
 -- name: one
 SELECT version, effective_on FROM terms WHERE version = :version
 

@@ -31,7 +31,7 @@ LARGE = (
 
 
 HUGE = "inbox|outbox|audit|dispensations|origins"
-LISTS = [name for name in statements("sqlite") if name.startswith("lists.")]
+LISTS = [name for name in statements("sqlite") if name.startswith(("lists.", "lists_"))]
 """What portals and pharmacies open."""
 
 

@@ -1,0 +1,25 @@
+"""The list of the terms of use, which everybody may read (rule 26)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from handlers.context import AnyContext
+from handlers.lists import owners
+from handlers.lists.reading import newest_first, shown
+from messages.lists.terms import ListedTerms
+from store.accounts import terms as stored
+from store.contract import Row
+
+
+@newest_first(
+    owners.anyone,
+    page=5,
+    by_day=True,
+    states=("in_force",),
+    query=lambda asked: "lists_terms.in_force" if asked.state else "lists_terms.every",
+)
+async def terms(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTerms]:
+    """All versions of the terms of use, with their texts."""
+    current = await stored.in_force(context.tx, context.today)
+    return [shown(ListedTerms, row, in_force=current is not None and current.version == row["version"]) for row in rows]

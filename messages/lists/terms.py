@@ -1,0 +1,16 @@
+"""The rows of the list ``terms``."""
+
+from __future__ import annotations
+
+from messages.history_report import Shown
+from messages.message import Day, Moment
+
+
+class ListedTerms(Shown):
+    """A version of the terms of use (rule 26). ``text`` is plain text. It is absent if the version was published without one."""
+
+    version: str
+    effective_on: Day
+    published_at: Moment
+    in_force: bool
+    text: str | None = None
