@@ -22,6 +22,14 @@ from messages.message import (
     person,
     publishes,
 )
+from messages.results import (
+    AcceptedLogin,
+    ChangedProfile,
+    ConfirmedAddress,
+    RefusedLogin,
+    StateOfAccount,
+    StoredPassword,
+)
 
 Ground = Literal["agreement_breach", "policy_breach", "not_cooperating", "credential_lost", "other"]
 """The reason why an administrator takes access away (rule 20)."""
@@ -67,6 +75,8 @@ class AccountLoginAttempted(FromAddress):
 
     refusals = codes("expired", "locked", "not_active", "password_not_readable", "wrong")
     events = publishes("account.locked")
+    returns = AcceptedLogin
+    refuses_with = RefusedLogin
 
     password: Sealed
 
@@ -75,6 +85,8 @@ class AccountLoginSucceeded(FromAddress):
     """Someone logged in at a portal that checks passwords itself (rule 34)."""
 
     refusals = codes("expired", "locked", "not_active", "wrong")
+    returns = AcceptedLogin
+    refuses_with = RefusedLogin
 
 
 class AccountLoginFailed(FromAddress):
@@ -82,6 +94,7 @@ class AccountLoginFailed(FromAddress):
 
     refusals = codes("locked", "wrong")
     events = publishes("account.locked")
+    refuses_with = RefusedLogin
 
 
 class AccountPasswordResetRequested(FromAddress):
@@ -104,6 +117,7 @@ class AccountPasswordReset(Message):
         "token_not_readable",
     )  # fmt: skip
     events = publishes("account.password_set")
+    returns = StoredPassword
 
     reset_id: Reference
     token: Sealed
@@ -118,6 +132,7 @@ class AccountPasswordSet(FromUser):
         "superseded",
     )  # fmt: skip
     events = publishes("account.password_set")
+    returns = StoredPassword
 
     password: Sealed
     set_at: Moment | None = None
@@ -131,6 +146,7 @@ class AccountProfileChanged(FromUser):
 
     refusals = codes("account_closed")
     events = publishes("account.eligibility_in_question", "account.profile_changed")
+    returns = ChangedProfile
 
     first_name: PersonName | None = None
     last_name: PersonName | None = None
@@ -171,6 +187,7 @@ class AccountEmailChangeConfirmed(Message):
     acted_by = person(change_id="account_holders")
     refusals = codes("account_closed", "address_in_use", "address_unchanged", "link_not_valid", "token_not_readable")
     events = publishes("account.email_changed")
+    returns = ConfirmedAddress
 
     change_id: Reference
     token: Sealed
@@ -184,6 +201,7 @@ class AccountSuspended(FromAdministrator):
 
     refusals = codes("not_possible", "until_is_past")
     events = publishes("account.suspended")
+    returns = StateOfAccount
 
     ground: Ground
     reason: Prose | None = None
@@ -195,6 +213,7 @@ class AccountRevoked(FromAdministrator):
 
     refusals = codes("not_possible")
     events = publishes("account.revoked")
+    returns = StateOfAccount
 
     ground: Ground
     reason: Prose | None = None
@@ -205,6 +224,7 @@ class AccountDeactivated(FromAdministrator):
 
     refusals = codes("not_possible")
     events = publishes("account.deactivated")
+    returns = StateOfAccount
 
     ground: Literal["on_request", "left_profession", "not_eligible", "other"]
     reason: Prose | None = None
@@ -215,6 +235,7 @@ class AccountReinstated(FromAdministrator):
 
     refusals = codes("address_in_use", "credential_lapsed", "not_possible")
     events = publishes("account.reinstated")
+    returns = StateOfAccount
 
     reason: Prose | None = None
 

@@ -20,6 +20,7 @@ from messages.message import (
     person,
     publishes,
 )
+from messages.results import StoredAgencyList
 
 Deficiency = Literal["signature", "completeness", "legibility", "expired", "other"]
 
@@ -103,6 +104,7 @@ class ApprovalAgencyListReceived(Message):
     acted_by = person(administrator="administrators")
     refusals = codes("in_the_future", "not_an_administrator", "superseded")
     events = publishes("approval.agency_list_received")
+    returns = StoredAgencyList
 
     agency: Line
     official_name: Line

@@ -8,6 +8,7 @@ from pydantic import StringConstraints
 
 from messages.history import AnswerKey
 from messages.message import Day, Items, Message, Moment, Part, Reference, codes, person
+from messages.results import StoredCards
 
 CardNumber = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$")]
 """A number as it is on the card. Comparisons ignore case, spaces and dashes."""
@@ -26,6 +27,8 @@ class CardRosterReceived(Message):
 
     A long list arrives in several messages. A later ``as_of`` wins over an earlier one.
     """
+
+    returns = StoredCards
 
     as_of: Moment
     cards: Annotated[tuple[Card, ...], Items(5000, least=1)]

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Literal
 
 from messages.message import Email, Line, Message, Prose, Reference, ShortLine, codes, person, publishes
+from messages.results import NewConductCase
 
 What = Literal["unauthorised_use", "suspected_misuse", "policy_violation"]
 Finding = Literal["substantiated", "unsubstantiated", "unfounded"]
@@ -32,6 +33,7 @@ class ConductReported(Message):
     acted_by = person(reporter_email="anyone")
     refusals = codes("case_exists")
     events = publishes("conduct.reported")
+    returns = NewConductCase
 
     case_id: Reference
     what: What

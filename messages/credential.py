@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from pydantic import StringConstraints, model_validator
 
 from messages.message import Day, Email, Items, Line, Message, Moment, Part, Reference, ShortLine, codes, publishes
+from messages.results import AppliedCredential, AppliedRoster
 
 Number = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9 .\-/]{0,39}$")]
 """A number as the licensing system writes it. Comparisons ignore case, spaces, dots and dashes."""
@@ -25,6 +26,7 @@ class CredentialChanged(Message):
     builds_on = "account_id"
     refusals = codes("account_unknown", "not_a_dea_number", "number_unknown", "superseded")
     events = publishes("account.reinstated", "account.suspended", "credential.changed")
+    returns = AppliedCredential
 
     credential: Literal["csp", "dea", "license"]
     status: Status
@@ -63,6 +65,7 @@ class CredentialRosterReceived(Message):
     """
 
     events = publishes("account.reinstated", "account.suspended", "credential.roster_received")
+    returns = AppliedRoster
 
     as_of: Moment
     holders: Annotated[tuple[CspHolder, ...], Items(5000, least=1)]

@@ -28,8 +28,9 @@ from messages.dispensation_details import (
     Text,
 )
 from messages.envelope import ASAP
-from messages.list import Mark
+from messages.list import ListPage, Mark
 from messages.message import Day, Items, Message, Moment, Part, Reference, codes, publishes
+from messages.results import RecordVerdict, SubmissionReport
 
 
 class DispensationFileSubmitted(Message):
@@ -40,6 +41,8 @@ class DispensationFileSubmitted(Message):
         "dispenser_unknown", "file_failed", "nothing_stored", "partly_stored", "test_file", "zero_report_refused"
     )
     events = publishes("submission.processed")
+    returns = SubmissionReport
+    refuses_with = SubmissionReport
 
     body: bytes
     file_name: str = ""
@@ -128,6 +131,7 @@ class DispensationRecordSubmitted(Message, Record):
     """A sender submits one dispensing record in JSON."""
 
     refusals = codes("dispenser_unknown", *RECORD_CHECKS)
+    returns = RecordVerdict
 
     @property
     def record(self) -> object:
@@ -146,6 +150,8 @@ class DispensationRecordsSubmitted(Message):
     about = "transaction"
     refusals = codes("dispenser_unknown", "file_failed", "nothing_stored", "partly_stored")
     events = publishes("submission.processed")
+    returns = SubmissionReport
+    refuses_with = SubmissionReport
 
     transaction: Reference
     created_at: Moment | None = None
@@ -160,6 +166,7 @@ class DispensationListRequested(Message):
 
     about = "list"
     refusals = codes("not_valid")
+    returns = ListPage
 
     list: Literal["submissions", "open_errors", "missing_days"]
     only: Mark | None = None

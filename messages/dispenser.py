@@ -8,6 +8,7 @@ from pydantic import AfterValidator, StringConstraints, model_validator
 
 from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.message import Day, Email, Items, Line, Message, Phone, ShortLine, codes, publishes
+from messages.results import RegisteredDispenser
 
 
 def _dea(value: str) -> str:
@@ -57,6 +58,7 @@ class DispenserRegistered(Message):
 
     refusals = codes("number_taken")
     events = publishes("dispenser.registered")
+    returns = RegisteredDispenser
 
     dea: Dea | None = None
     npi: Npi | None = None

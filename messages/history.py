@@ -8,6 +8,7 @@ from pydantic import Field, StringConstraints, model_validator
 
 from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person, publishes
 from messages.registration import Sha256
+from messages.results import DisallowedQuery
 
 Coordinate = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_-]{43}$")]
 """One coordinate of a public key: 32 bytes in base64url without padding."""
@@ -92,6 +93,7 @@ class HistoryRequested(Message):
         "too_old", "training_missing",
     )  # fmt: skip
     events = publishes("conduct.reported")
+    refuses_with = DisallowedQuery
 
     request_id: Reference
     requester: Reference
@@ -154,6 +156,7 @@ class HistoryReportCollected(Message):
         "supervisor_missing", "too_many_fills", "training_missing",
     )  # fmt: skip
     events = publishes("conduct.reported")
+    refuses_with = DisallowedQuery
 
     request_id: Reference
     requester: Reference
@@ -175,6 +178,7 @@ class HistoryActivityRequested(Message):
         "request_exists", "supervisor_missing", "too_many", "too_old",
     )  # fmt: skip
     events = publishes("conduct.reported")
+    refuses_with = DisallowedQuery
 
     request_id: Reference
     requester: Reference
@@ -203,6 +207,7 @@ class HistoryCopyRequested(Message):
         "supervisor_missing", "too_many", "too_many_fills", "too_old",
     )  # fmt: skip
     events = publishes("conduct.reported")
+    refuses_with = DisallowedQuery
 
     request_id: Reference
     requester: Reference

@@ -96,7 +96,10 @@ class Message(BaseModel):
     events: ClassVar[Mapping[str, Mapping[str, str] | None]] = publishes()
     """The events that the handler can send. Those of base classes count too."""
     returns: ClassVar[type[BaseModel] | None] = None
-    """The type of the answer's ``result``. For a kind with an ``answer_key``, it is the content of ``result.sealed``."""
+    """The type of the answer's ``result``. For a kind with an ``answer_key``, it is the content of ``result.sealed``.
+
+    That content is a ``HistoryAnswer`` unless the kind says otherwise, and a ``ListPage`` in the family ``list``.
+    """
     refuses_with: ClassVar[type[BaseModel] | None] = None
     """The type of the ``result`` that some refusals carry."""
     sample: ClassVar[str] = ""

@@ -8,6 +8,7 @@ from pydantic import Field, StringConstraints, model_validator
 
 from messages.history import AnswerKey
 from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person
+from messages.results import MergedPatient, OnePatient, SeparatePatients
 
 PatientKey = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}$")]
 """The key that the programme computes from the identifying facts."""
@@ -60,6 +61,7 @@ class PatientMerged(FromAdministrator):
     """
 
     refusals = codes("not_told_apart", "told_apart")
+    returns = MergedPatient
 
     patient_id: PatientId
     same_as: Annotated[tuple[PatientId, ...], Items(50, least=1)]
@@ -72,6 +74,7 @@ class PatientSplit(FromAdministrator):
     """
 
     refusals = codes("not_merged")
+    returns = OnePatient
 
     patient_id: PatientId
     split_off: PatientId
@@ -84,6 +87,7 @@ class PatientToldApart(FromAdministrator):
     """
 
     refusals = codes("merged", "told_apart")
+    returns = SeparatePatients
 
     patient_id: PatientKey
 
@@ -92,6 +96,7 @@ class PatientRejoined(FromAdministrator):
     """An administrator decided that a patient key belongs to one person after all."""
 
     refusals = codes("merged", "not_told_apart")
+    returns = OnePatient
 
     patient_id: PatientKey
 
@@ -116,6 +121,7 @@ class PatientMergeUndone(FromAdministrator):
 
     about = "proposal"
     refusals = codes("not_merged", "proposal_unknown")
+    returns = SeparatePatients
 
     proposal: ProposalNumber
 

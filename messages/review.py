@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from messages.message import Message, Moment, Reference, ShortLine, codes, person, publishes
 from messages.patient import NamedPatient
+from messages.results import DisallowedQuery, OnePatient
 
 
 class AboutCase(Message):
@@ -28,6 +29,7 @@ class ReviewRecorded(Message):
         "account_not_active", "in_the_future", "no_fills_yet", "no_reviews", "not_a_delegate", "not_linked",
         "supervisor_missing", "told_apart",
     )  # fmt: skip
+    returns = OnePatient
 
     reviewer: Reference
     patient: NamedPatient
@@ -48,6 +50,8 @@ class ReviewRequested(Message):
         "told_apart", "training_missing",
     )  # fmt: skip
     events = publishes("conduct.reported")
+    returns = OnePatient
+    refuses_with = DisallowedQuery
 
     requester: Reference
     patient: NamedPatient

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Literal
 
 from messages.message import Email, Line, Message, PersonName, Phone, Prose, Reference, codes, person, publishes
+from messages.results import NewTicket
 
 Category = Literal["critical", "high", "medium", "low"]
 EscalationTarget = Literal["vendor", "state_bureau"]
@@ -33,6 +34,7 @@ class TicketOpened(Message):
     acted_by = person(requester_email="anyone")
     refusals = codes("ticket_exists")
     events = publishes("ticket.opened")
+    returns = NewTicket
 
     ticket_id: Reference
     category: Category

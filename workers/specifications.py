@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cache
 from importlib.metadata import version
 from typing import Any
 
-from pydantic import BaseModel
+from pydantic import BaseModel, create_model
 from pydantic.json_schema import models_json_schema
 
 from messages.answer import Answer
@@ -14,13 +15,15 @@ from messages.envelope import ASAP, JSON
 from messages.events import events
 from messages.history_report import HistoryAnswer
 from messages.list import ListPage
-from messages.message import Message, kinds
+from messages.message import Message, class_prefix, kinds
+from messages.results import SealedResult
 from workers.broker.topology import EVENTS, INBOUND
 
 Document = dict[str, Any]
 
 _REFERENCE = "#/components/schemas/{model}"
 _ABOUT = "Messages to a prescription monitoring programme. A message takes effect once, however often it is sent."
+_PROBLEM_JSON = "application/problem+json"
 _PROBLEM: Document = {
     "type": "object",
     "description": "Why a request was not accepted (RFC 9457). It never contains a value of the message.",
@@ -48,14 +51,14 @@ def openapi() -> Document:
             "securitySchemes": {"broker_user": {"type": "http", "scheme": "basic"}},
             "parameters": {"Key": _key("header", "Idempotency-Key"), "Wait": _wait()},
             "responses": _responses(),
-            "schemas": _schemas(plain_secrets=True) | {"Problem": _PROBLEM},
+            "schemas": _schemas(plain_secrets=True) | {"Problem": _PROBLEM} | _typed_problems(),
         },
     }
 
 
 def _responses() -> Document:
     answer = {JSON: {"schema": {"$ref": _REFERENCE.format(model="Answer")}}}
-    problem = {"application/problem+json": {"schema": {"$ref": _REFERENCE.format(model="Problem")}}}
+    problem = {_PROBLEM_JSON: {"schema": {"$ref": _REFERENCE.format(model="Problem")}}}
     return {
         "Done": {"description": "The message took effect.", "content": answer},
         "Later": {
@@ -79,20 +82,75 @@ def _operation(model: type[Message]) -> Document:
     return {
         "operationId": model.kind,
         "summary": _summary(model),
-        "description": _encryption(model),
+        "description": _about_results(model),
         "tags": [model.family],
         "parameters": [{"$ref": "#/components/parameters/Key"}, {"$ref": "#/components/parameters/Wait"}],
         "requestBody": {"required": True, "content": body},
-        "responses": _RESPONSES,
+        "responses": _RESPONSES | _typed_responses(model),
+        **_sealed_extension(model),
     }
 
 
-def _encryption(model: type[Message]) -> str:
-    """Say what an encrypted answer contains. The schema cannot tell it."""
+def sealed_content(model: type[Message]) -> type[BaseModel] | None:
+    """Return the type of what is encrypted in the answers to a kind, or None if they are not encrypted."""
     if "answer_key" not in model.model_fields:
+        return None
+    return model.returns or (ListPage if model.family == "list" else HistoryAnswer)
+
+
+def result_type(model: type[Message]) -> type[BaseModel] | None:
+    """Return the type of ``result`` in the answer that accepts a message, or None if it has no result."""
+    return SealedResult if sealed_content(model) else model.returns
+
+
+@cache
+def _answer_with(result: type[BaseModel] | None) -> type[Answer]:
+    if result is None:
+        return Answer
+    about = f"An answer whose result is a {result.__name__}."
+    return create_model(f"AnswerWith{result.__name__}", __base__=Answer, __doc__=about, result=(result | None, None))
+
+
+def _answers_to(model: type[Message]) -> list[str]:
+    """Return the names of the types of answer that a kind can get."""
+    results = [result for result in (result_type(model), model.refuses_with) if result] or [None]
+    return list(dict.fromkeys(_answer_with(result).__name__ for result in results))
+
+
+def _typed_responses(model: type[Message]) -> Document:
+    responses: Document = {}
+    if result := result_type(model):
+        content = {JSON: {"schema": _reference(_answer_with(result).__name__)}}
+        responses["200"] = {"description": "The message took effect.", "content": content}
+    if model.refuses_with:
+        content = {_PROBLEM_JSON: {"schema": _reference(f"ProblemWith{model.refuses_with.__name__}")}}
+        responses["422"] = {"description": "The message was refused.", "content": content}
+    return responses
+
+
+def _typed_problems() -> Document:
+    """Return the schemas of refusals that may carry a result."""
+    names = sorted({model.refuses_with.__name__ for model in kinds().values() if model.refuses_with})
+    return {
+        f"ProblemWith{name}": _PROBLEM | {"properties": _PROBLEM["properties"] | {"result": _reference(name)}}
+        for name in names
+    }
+
+
+def _about_results(model: type[Message]) -> str:
+    """Say what an encrypted answer contains, for the tools that show no extension."""
+    if (content := sealed_content(model)) is None:
         return ""
-    answer = ListPage if model.family == "list" else HistoryAnswer
-    return f"`result.sealed` is encrypted to `answer_key`. It contains a {answer.__name__} (see the schemas)."
+    return f"`result.sealed` is encrypted to `answer_key`. It contains a {content.__name__} (see the schemas)."
+
+
+def _sealed_extension(model: type[Message]) -> Document:
+    content = sealed_content(model)
+    return {"x-sealed-content": _reference(content.__name__)} if content else {}
+
+
+def _reference(name: str) -> Document:
+    return {"$ref": _REFERENCE.format(model=name)}
 
 
 def _answer_operation() -> Document:
@@ -119,18 +177,25 @@ def _wait() -> Document:
 
 def asyncapi() -> Document:
     """Return the AsyncAPI description of the messages that RabbitMQ accepts, their answers, and the events."""
+    answers = sorted({"Answer", *(name for model in kinds().values() for name in _answers_to(model))})
     return {
         "asyncapi": "3.1.0",
         "info": {"title": "PMP Workers", "version": version("pmp"), "description": _ABOUT},
         "defaultContentType": JSON,
         "channels": {kind: _channel(kind, INBOUND, model.__name__) for kind, model in kinds().items()}
-        | {"answers": {"address": None, "messages": {"Answer": {"$ref": "#/components/messages/Answer"}}}}
+        | {
+            "answers": {
+                "address": None,
+                "messages": {name: {"$ref": f"#/components/messages/{name}"} for name in answers},
+            }
+        }
         | {"events": _channel("#", EVENTS, *events())},
-        "operations": {kind: _receive(kind) for kind in kinds()}
+        "operations": {kind: _receive(model) for kind, model in kinds().items()}
         | {"events": {"action": "send", "channel": {"$ref": "#/channels/events"}}},
         "components": {
             "messages": {model.__name__: _message(model) for model in kinds().values()}
-            | {"Answer": {"payload": {"$ref": _REFERENCE.format(model="Answer")}}, **_events()},
+            | {name: {"payload": _reference(name)} for name in answers}
+            | _events(),
             "schemas": _schemas(plain_secrets=False),
         },
     }
@@ -176,9 +241,14 @@ def _channel(key: str, exchange: str, *messages: str) -> Document:
     }
 
 
-def _receive(kind: str) -> Document:
-    reply = {"address": {"location": "$message.header#/reply_to"}, "channel": {"$ref": "#/channels/answers"}}
-    return {"action": "receive", "channel": {"$ref": f"#/channels/{kind}"}, "reply": reply}
+def _receive(model: type[Message]) -> Document:
+    reply = {
+        "address": {"location": "$message.header#/reply_to"},
+        "channel": {"$ref": "#/channels/answers"},
+        "messages": [{"$ref": f"#/channels/answers/messages/{name}"} for name in _answers_to(model)],
+    }
+    channel = {"$ref": f"#/channels/{model.kind}"}
+    return {"action": "receive", "channel": channel, "reply": reply, **_sealed_extension(model)}
 
 
 def _message(model: type[Message]) -> Document:
@@ -199,13 +269,15 @@ def _schemas(*, plain_secrets: bool) -> Document:
     """Return the JSON Schema of all messages and answers. The HTTP entrance also accepts secrets in plain text."""
     models: list[type[BaseModel]] = [
         Answer,
-        HistoryAnswer,
-        ListPage,
+        *(content for model in kinds().values() if (content := sealed_content(model))),
+        *(_answer_with(result) for model in kinds().values() for result in (result_type(model), model.refuses_with)),
         *(model for model in kinds().values() if model.content_type == JSON),
     ]
-    _, found = models_json_schema([(model, "validation") for model in models], ref_template=_REFERENCE)
+    _, found = models_json_schema([(model, "validation") for model in dict.fromkeys(models)], ref_template=_REFERENCE)
     schemas: dict[str, Any] = found["$defs"]
-    for schema in schemas.values():
+    for key, schema in schemas.items():
+        if "__" in key:  # Two modules have a class of this name, and generators name their classes after the titles.
+            schema["title"] = class_prefix(key.split("__")[-2]) + schema["title"]
         for name, field in schema.get("properties", {}).items():
             if plain_secrets and field.get("writeOnly"):
                 schema["properties"][name] = {

@@ -1,4 +1,4 @@
-"""Compare every code and event that a handler or a sweep really produces in this process with what is declared."""
+"""Compare every code, result and event that a handler or a sweep really produces in this process with what is declared."""
 
 from __future__ import annotations
 
@@ -7,18 +7,23 @@ from dataclasses import replace
 from functools import cache, wraps
 
 from jsonschema import Draft202012Validator
+from pydantic import ValidationError
+from pydantic_core import to_json
 
 from handlers import registry
 from handlers.context import Context
-from handlers.outcomes import Refuse
+from handlers.history import sealing
+from handlers.outcomes import Done, Refuse
 from messages.errors import Permanent
 from messages.events import OF_SWEEPS, events, events_of
 from messages.message import declared, kinds
 from messages.problems import problems
-from workers.specifications import payload_of
+from workers.specifications import payload_of, result_type, sealed_content
 
 undeclared: set[str] = set()
 """What the running test must fail for. Raising would not do: a worker takes an exception for a failed attempt."""
+_plain: dict[str, bytes] = {}
+"""The content of the sealed answers that are not checked yet."""
 
 
 def watch_handlers() -> None:
@@ -34,10 +39,18 @@ def watch_handlers() -> None:
         publish(context, event, facts)
 
     Context.publish = check_and_publish
+    encrypt = sealing.encrypt_compact
+
+    def remember_and_encrypt(header, text, *key, **how):
+        sealed = encrypt(header, text, *key, **how)
+        _plain[sealed] = text.rstrip()
+        return sealed
+
+    sealing.encrypt_compact = remember_and_encrypt
 
 
 def watched(handler):
-    """Return the handler with a check of each code that it returns or raises."""
+    """Return the handler with a check of each code and result that it returns or raises."""
 
     @wraps(handler.handle_all)
     async def handle_all(contexts):
@@ -48,16 +61,51 @@ def watched(handler):
                 undeclared.add(f"The code {error.code} has no page. Explain it in messages/problems.toml.")
             raise
         for outcome in outcomes:
-            check_code(handler.kind, outcome.code)
+            check_outcome(handler.kind, outcome)
         return outcomes
 
     def prepare(message, context):
         prepared = handler.prepare(message, context)
         if isinstance(prepared, Refuse):
-            check_code(handler.kind, prepared.code)
+            check_outcome(handler.kind, prepared)
         return prepared
 
-    return replace(handler, handle_all=handle_all, prepare=handler.prepare and wraps(handler.prepare)(prepare))
+    async def private_answer(context):
+        result = await handler.private_answer(context)
+        check_outcome(handler.kind, Done(result))
+        return result
+
+    return replace(
+        handler,
+        handle_all=handle_all,
+        prepare=handler.prepare and wraps(handler.prepare)(prepare),
+        private_answer=handler.private_answer and wraps(handler.private_answer)(private_answer),
+    )
+
+
+def check_outcome(kind, outcome):
+    check_code(kind, outcome.code)
+    result, model = getattr(outcome, "result", None), kinds()[kind]
+    if result is None:
+        return
+    if isinstance(outcome, Refuse):
+        _check_result(kind, "refuses_with", model.refuses_with, to_json(result))
+        return
+    _check_result(kind, "returns", result_type(model), to_json(result))
+    if content := _plain.pop(result.get("sealed"), None):
+        _check_result(kind, "returns", sealed_content(model), content)
+
+
+def _check_result(kind, attribute, expected, result):
+    if expected is None:
+        undeclared.add(f"{kind} answered with a result. Name its type in `{attribute}` of {place_of(kind)}.")
+        return
+    try:
+        expected.model_validate_json(result, strict=True, extra="forbid")
+    except ValidationError as error:
+        first = error.errors()[0]
+        place = f"{expected.__name__} in {expected.__module__.replace('.', '/')}.py"
+        undeclared.add(f"A result of {kind} does not fit {place}: {'.'.join(map(str, first['loc']))}: {first['msg']}")
 
 
 def check_code(kind, code):

@@ -10,6 +10,7 @@ from dataclasses import replace
 import pytest
 
 from handlers.context import Context
+from handlers.history.sealing import make_key, seal
 from handlers.outcomes import Defer, Done, Refuse
 from handlers.registry import handlers
 from messages import errors
@@ -17,7 +18,7 @@ from messages.events import OF_SWEEPS, events, events_of
 from messages.message import codes, declared, kinds, publishes
 from messages.problems import OF_ANY_KIND, problems, refusals_of
 from messages.ticket import TicketClosed, TicketOpened
-from tests.helpers.declared import check_event, place_of, undeclared, watched
+from tests.helpers.declared import check_event, check_outcome, place_of, undeclared, watched
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import NOW, open_bench
 
@@ -133,3 +134,25 @@ def test_an_event_with_other_fields_is_found(facts):
     assert not found()
     check_event("ticket.opened", "ticket.opened", facts)
     assert "does not fit its description" in found()
+
+
+@pytest.mark.parametrize(
+    ("kind", "outcome", "said"),
+    [
+        ("ticket.opened", Done({"number": "T2026-000001", "queue": 3}), "NewTicket in messages/results.py: queue"),
+        ("ticket.opened", Done({"number": 1}), "NewTicket in messages/results.py: number"),
+        ("ticket.opened", Refuse("ticket_exists", "", result={"number": "1"}), "in `refuses_with` of TicketOpened"),
+        ("ticket.closed", Done({"number": "T2026-000001"}), "in `returns` of TicketClosed"),
+    ],
+)
+def test_a_result_of_another_type_is_found(kind, outcome, said):
+    check_outcome(kind, outcome)
+    assert said in found()
+
+
+def test_the_content_of_a_sealed_result_is_checked():
+    page = '{"message_id": "m-1", "list": "tickets"}'
+    check_outcome("list.requested", Done({"sealed": seal(page, make_key())}))
+    assert not found()
+    check_outcome("history.requested", Done({"sealed": seal(page, make_key())}))
+    assert "does not fit HistoryAnswer" in found()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+from collections import Counter
 from typing import Any
 
 import pytest
@@ -71,3 +72,26 @@ def test_a_breaking_change_is_named(change: Any, found: str) -> None:
     now = copy.deepcopy(before)
     change(now["TicketOpened"])
     assert breaking_changes(before, now, ["TicketOpened"]) == [found]
+
+
+@pytest.mark.parametrize("document", [openapi, asyncapi])
+def test_no_two_schemas_have_one_title(document):
+    """Generators name their classes after the titles, and drop a second class of the same name."""
+    titles = Counter(schema.get("title", key) for key, schema in document()["components"]["schemas"].items())
+    assert [title for title, number in titles.items() if number > 1] == []
+
+
+def test_both_documents_lead_from_a_kind_to_its_result():
+    def result_in(document, reference):
+        schemas = document["components"]["schemas"]
+        result = schemas[reference["$ref"].rpartition("/")[2]]["properties"]["result"]
+        return schemas[result.get("anyOf", [result])[0]["$ref"].rpartition("/")[2]]["properties"]
+
+    http, amqp = openapi(), asyncapi()
+    login = http["paths"]["/messages/account.login_attempted"]["post"]["responses"]
+    assert "terms_to_accept" in result_in(http, login["200"]["content"]["application/json"]["schema"])
+    assert "locked_until" in result_in(http, login["422"]["content"]["application/problem+json"]["schema"])
+    assert "faults" in result_in(amqp, amqp["operations"]["dispensation.file_submitted"]["reply"]["messages"][0])
+    history = amqp["operations"]["history.requested"]
+    assert "sealed" in result_in(amqp, history["reply"]["messages"][0])
+    assert history["x-sealed-content"] == {"$ref": "#/components/schemas/HistoryAnswer"}
