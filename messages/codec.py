@@ -60,6 +60,7 @@ _LARGE_BYTES = 64 * 1024
 _OBJECTS_MAX = 60_000
 _UNKNOWN_MAX = 1000
 _VALUES_MAX = 600_000
+_COUNTED_BYTES = 1024 * 1024  # A smaller body is cheap to read, and then gets the more exact error.
 _RECORD_LIST_TIMES = 6  # A list may have 5,000 records, and one with details has 1.2 KB.
 _PLAIN = frozenset({str, int, bool, date, Decimal})
 _NOTHING: Iterable[object] = ()
@@ -182,7 +183,7 @@ def _from_json(model: type[Message], body: bytes) -> Message:
 def _check_keys(body: bytes, kind: str) -> None:
     """Refuse a key that is given twice, and a body for which pydantic would need too much memory."""
     known, objects, unknown = field_names(), 0, 0
-    if body.count(b",") > _VALUES_MAX or body.count(b"[") > _OBJECTS_MAX:
+    if len(body) > _COUNTED_BYTES and (body.count(b",") > _VALUES_MAX or body.count(b"[") > _OBJECTS_MAX):
         raise Malformed("The body has far too many values.", field="body", code="too_many_parts")
 
     def check_object(pairs: list[tuple[str, object]]) -> None:

@@ -30,7 +30,7 @@ def test_5000_of_the_largest_sample_item_fit(kind, field):
     [
         (lambda: b" " * (6 * 2**20 + 1), "body_too_large"),
         (lambda: b'{"records":[' + b"1," * 3_000_000 + b"1]}", "too_many_parts"),
-        (lambda: b'{"records":[' + b"[[[[]]]]," * 100_000 + b"1]}", "too_many_parts"),
+        (lambda: b'{"records":[' + b"[[[[]]]]," * 200_000 + b"1]}", "too_many_parts"),
     ],
 )
 def test_a_list_of_records_has_limits_after_unpacking(body, code):
