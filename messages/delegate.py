@@ -1,10 +1,10 @@
-"""Messages about links: a delegate may act for a supervisor. Both need an account (rules 7 and 23)."""
+"""Messages about links: a delegate may act for a supervisor (rules 7 and 23)."""
 
 from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from messages.message import Email, Items, Message, Prose, codes, person, publishes
+from messages.message import Email, Items, Message, Prose, Reference, codes, person, publishes
 
 
 class DelegateLinked(Message):
@@ -24,7 +24,10 @@ class DelegateLinked(Message):
 
 
 class DelegateDecided(Message):
-    """A supervisor approved or refused a delegate's request for a link (rules 7 and 23)."""
+    """A supervisor approved or refused a delegate's request for a link (rules 7 and 23).
+
+    ``linked_id`` is the delegate's id in the list ``delegates``. It is needed only if two rows have one address.
+    """
 
     about = "delegate"
     acted_by = person(supervisor="supervisors")
@@ -35,10 +38,15 @@ class DelegateDecided(Message):
     supervisor: Email
     decision: Literal["approve", "refuse"]
     reason: Prose | None = None
+    linked_id: Reference | None = None
 
 
 class DelegateUnlinked(Message):
-    """A delegate or supervisor ends their link at once (rule 23)."""
+    """A delegate or supervisor ends their link at once (rule 23).
+
+    The other side may be an applicant or a closed account. ``linked_id`` is its id in the list ``delegates``. Without it, all
+    links with these addresses end.
+    """
 
     about = "delegate"
     acted_by = person(delegate="account_holders", supervisor="supervisors")
@@ -49,10 +57,11 @@ class DelegateUnlinked(Message):
     supervisor: Email
     by: Literal["delegate", "supervisor"]
     reason: Prose | None = None
+    linked_id: Reference | None = None
 
 
 class DelegateConfirmed(Message):
-    """A supervisor confirmed the whole list of delegates (rule 23)."""
+    """A supervisor confirmed the whole list of delegates: the approved rows of the list ``delegates`` (rule 23)."""
 
     about = "supervisor"
     acted_by = person(supervisor="supervisors")

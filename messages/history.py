@@ -242,7 +242,8 @@ class HistoryRequestsListed(Message):
     """A user lists requests for histories, newest first (rule 114).
 
     Supervisors also see those of their delegates, and administrators all. ``is_waiting`` selects requests that wait for an
-    administrator. ``before`` is the last number of the page before.
+    administrator. ``before`` is the last number of the page before. ``only`` selects one request by its id, and adds what
+    can still be done with it.
     """
 
     acted_by = person(requester="account_holders")
@@ -251,4 +252,5 @@ class HistoryRequestsListed(Message):
     requester: Reference
     is_waiting: bool = False
     before: Annotated[int, Field(ge=1)] | None = None
+    only: Reference | None = None
     answer_key: AnswerKey

@@ -286,7 +286,9 @@ class ListedPerson(Shown):
 class ListedRequest(Shown):
     """Say who asked for which patient's history, why, and what came of it.
 
-    ``subject`` is the prescriber or pharmacy, if the request was for their fills.
+    ``subject`` is the prescriber or pharmacy, if the request was for their fills. Only a request that was selected with ``only``
+    has the last three fields: the ``persons`` whom its requester can choose now, the ids of its reports, oldest first, and for
+    those who treat patients the ``patient_ids`` that ``patient.alert_posted`` takes.
     """
 
     no: int
@@ -300,6 +302,12 @@ class ListedRequest(Shown):
     period: Period
     case_number: str = ""
     reason: str = ""
+    animal: Animal | None = None
+    requester_name: str | None = None
+    on_behalf_of_name: str | None = None
+    persons: tuple[ListedPerson, ...] | None = None
+    report_ids: tuple[str, ...] | None = None
+    patient_ids: tuple[str, ...] | None = None
 
 
 class ProposedPerson(ReportedPatient):

@@ -16,9 +16,11 @@ ListName = Literal[
     "alerts",
     "conduct_cases",
     "delegates",
+    "ended_links",
     "missing_days",
     "open_errors",
     "open_tickets",
+    "own_alerts",
     "posted_alerts",
     "registration",
     "registrations",
@@ -107,6 +109,7 @@ class PostedAlert(Shown):
     concern: str
     text: str
     posted_at: Moment
+    withdrawn_at: Moment | None = None
 
 
 class LinkedPerson(Shown):
@@ -117,14 +120,35 @@ class LinkedPerson(Shown):
     email: str
 
 
+Standing = Literal["applicant", "active", "suspended", "closed"]
+
+
 class DelegateLink(Shown):
-    """A link, or a request for one (rules 7, 23). ``registration`` tells that the delegate has no account yet."""
+    """A link, or a request for one (rules 7, 23). ``registration`` tells that the delegate has no account yet.
+
+    An approved link gives access while both sides are ``active``. On the supervisor's own list, an approved link has
+    ``roster_due_on``, the day from which the roster needs a new confirmation.
+    """
 
     delegate: LinkedPerson
     supervisor: LinkedPerson
     state: Literal["asked", "approved"]
     registration: bool
     asked_at: Moment
+    delegate_standing: Standing | None = None
+    supervisor_standing: Standing | None = None
+    delegate_role: str | None = None
+    delegate_employer: str | None = None
+    roster_due_on: Day | None = None
+
+
+class EndedLink(Shown):
+    """A link that was refused or has ended (rule 23)."""
+
+    delegate: LinkedPerson
+    supervisor: LinkedPerson
+    state: Literal["refused", "ended"]
+    decided_at: Moment
 
 
 class ListedStep(Shown):
@@ -257,6 +281,7 @@ Item = (
     ConductCase
     | DelegateLink
     | DueReview
+    | EndedLink
     | ListedRegistration
     | ListedTerms
     | ListedTicket

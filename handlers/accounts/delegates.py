@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
@@ -12,6 +12,9 @@ from messages.errors import FieldFault
 from messages.message import normalise_address
 from store.accounts import accounts, delegates
 from store.accounts.accounts import Account
+from store.accounts.delegates import OpenLink
+
+_OPEN: Final = ("active", "suspended")
 
 
 async def supervisor_of(context: AnyContext, address: str, *, field: str = "supervisor") -> Account:
@@ -47,7 +50,12 @@ def notify_delegate(
     decision: Literal["approved", "refused", "ended"],
     reason: str | None,
 ) -> None:
-    """E-mail a delegate what the supervisor decided about their link (rule 23)."""
+    """E-mail a delegate what the supervisor decided about their link (rule 23).
+
+    A closed account gets nothing, because its address may be another person's by now. Nor can a suspended one "start now".
+    """
+    if delegate.state not in (("active",) if decision == "approved" else _OPEN):
+        return
     context.notify(
         "delegate.link_decided",
         delegate.email,
@@ -80,61 +88,94 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
     return DONE
 
 
-@handles(DelegateDecided)
 async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
     """Approve or refuse a link, and e-mail the delegate (rule 23)."""
     message = context.message
-    delegate, supervisor = await _pair(context, message.delegate, message.supervisor)
-    ids = delegate.account_id, supervisor.account_id
+    supervisor = await supervisor_of(context, message.supervisor)
+    asked = [link for link in await named_links(context) if link.state == "asked"]
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
-    if not await delegates.decide(context.tx, *ids, decision, now=context.now, reason=message.reason):
+    # An approval gives access, so it is for one person: of several with one address, the one who asked last.
+    ids = [link.delegate_id for link in (asked[-1:] if decision == "approved" else asked)]
+    decided = [
+        one
+        for one in ids
+        if await delegates.decide(
+            context.tx, one, supervisor.account_id, decision, now=context.now, reason=message.reason
+        )
+    ]
+    if not decided:
+        await _pair(context, message.delegate, message.supervisor)
         raise Refuse("nothing_asked", "No link of these two waits for a decision.", field="delegate")
-    notify_delegate(context, delegate, supervisor, decision, message.reason)
-    _publish(context, "delegate.decided", *ids, state=decision)
+    for delegate_id in decided:
+        if (delegate := await accounts.get(context.tx, delegate_id)) is not None:
+            notify_delegate(context, delegate, supervisor, decision, message.reason)
+        _publish(context, "delegate.decided", delegate_id, supervisor.account_id, state=decision)
     return DONE
 
 
-@handles(DelegateUnlinked)
 async def end_link(context: HandlerContext[DelegateUnlinked]) -> Done:
     """End a link at once. E-mail the delegate if the supervisor ended it (rule 23)."""
     message = context.message
-    delegate = await accounts.by_address(context.tx, message.delegate)
-    supervisor = await accounts.by_address(context.tx, message.supervisor)
-    if delegate is None or supervisor is None:
-        field = "delegate" if delegate is None else "supervisor"
-        raise Refuse("account_unknown", "No open account has this address.", field=field)
-    ids = delegate.account_id, supervisor.account_id
-    if not await delegates.end(context.tx, *ids, now=context.now, reason=message.reason):
+    ended = [
+        link
+        for link in await named_links(context)
+        if await delegates.end(context.tx, link.delegate_id, link.supervisor_id, now=context.now, reason=message.reason)
+    ]
+    if not ended:
+        for field in ("delegate", "supervisor"):
+            if await accounts.by_address(context.tx, getattr(message, field)) is None:
+                raise Refuse("account_unknown", "No open account or link has this address.", field=field)
         raise Refuse("not_linked", "There is no link to end.", field="delegate")
-    if message.by == "supervisor":
-        notify_delegate(context, delegate, supervisor, "ended", message.reason)
-    _publish(context, "delegate.unlinked", *ids, state="ended")
+    for link in ended:
+        delegate = await accounts.get(context.tx, link.delegate_id)
+        supervisor = await accounts.get(context.tx, link.supervisor_id)
+        if message.by == "supervisor" and delegate is not None and supervisor is not None:
+            notify_delegate(context, delegate, supervisor, "ended", message.reason)
+        _publish(context, "delegate.unlinked", link.delegate_id, link.supervisor_id, state="ended")
     return DONE
+
+
+async def named_links(context: HandlerContext[DelegateDecided] | HandlerContext[DelegateUnlinked]) -> list[OpenLink]:
+    """Return the links that a message names, among those that the acting person's list shows.
+
+    A closed account keeps its links, and somebody else may have its address by now. ``linked_id`` tells them apart.
+    """
+    message = context.message
+    is_by_delegate = isinstance(message, DelegateUnlinked) and message.by == "delegate"
+    actor = await accounts.by_address(context.tx, message.delegate if is_by_delegate else message.supervisor)
+    return [
+        link
+        for link in (await delegates.of_account(context.tx, actor.account_id) if actor else ())
+        if normalise_address(link.delegate_email) == normalise_address(message.delegate)
+        and normalise_address(link.supervisor_email) == normalise_address(message.supervisor)
+        and message.linked_id in (None, link.supervisor_id if is_by_delegate else link.delegate_id)
+    ]
 
 
 @handles(DelegateConfirmed)
 async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
-    """Confirm the list of delegates for 180 days. Refuse a list that is not the present one (rule 23)."""
+    """Confirm the list of delegates for 180 days. Refuse a list that is not the present one (rule 23).
+
+    The roster is the approved rows of the list ``delegates``. Applicants and closed accounts may be left out.
+    """
     message = context.message
     supervisor = await supervisor_of(context, message.supervisor)
-    present = {
-        normalise_address(one.email)
-        async for page in delegates.roster(context.tx, supervisor.account_id)
-        for one in page
-    }  # fmt: skip
+    roster = [one for one in await delegates.of_account(context.tx, supervisor.account_id) if one.state == "approved"]
+    present = {normalise_address(one.delegate_email) for one in roster}
+    needed = {normalise_address(one.delegate_email) for one in roster if one.delegate_state in _OPEN}
     given = [normalise_address(one) for one in message.delegates]
     faults = [
         FieldFault(f"delegates.{place}", "not_on_roster", "is not on the roster")
         for place, one in enumerate(given)
         if one not in present
     ]
-    if present - set(given):
+    if needed - set(given):
         faults.append(FieldFault("delegates", "incomplete", "leaves out somebody who is on the roster"))
     if faults:
         text = "The roster has changed. Read it again, then confirm it (rule 23)."
         raise Refuse("roster_differs", text, field=faults[0].field, faults=tuple(faults))
     await delegates.confirm(context.tx, supervisor.account_id, now=context.now)
-    context.publish("delegate.confirmed", {"supervisor_id": supervisor.account_id, "delegates": len(present)})
+    context.publish("delegate.confirmed", {"supervisor_id": supervisor.account_id, "delegates": len(set(given))})
     return DONE
 
 

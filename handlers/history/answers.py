@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
@@ -60,6 +61,16 @@ async def answer_again(
         told = json.loads(written) | {"message_id": context.envelope.own_id}
         written = json.dumps(told, ensure_ascii=False, separators=(",", ":"))
     return await _keep(context, request.request_id, written, request.record)
+
+
+async def report_ids(context: HandlerContext[Any], request: Request) -> tuple[str, ...]:
+    """Return the ids of a request's reports that can still be opened, oldest first."""
+    found = []
+    for copy in await requests.copies(context.tx, request.request_id):
+        with suppress(Misconfigured):
+            if report := json.loads(open_copy(copy, context.programme.report_keys)).get("report"):
+                found.append(report["report_id"])
+    return tuple(dict.fromkeys(found))
 
 
 def _chosen(copies: Sequence[Copy], keys: Mapping[str, bytes], report_id: str | None) -> str:

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from handlers.accounts.access import active_account
-from handlers.context import HandlerContext
-from handlers.history.answers import answer, answer_again, public_key, sealed_answer
+from handlers.context import AnyContext, HandlerContext
+from handlers.history.answers import answer, answer_again, public_key, report_ids, sealed_answer
 from handlers.history.permission import check_case, reader_of
 from handlers.history.release import note_release
+from handlers.history.requests import persons_to_choose
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.roles import Role
-from messages.history import Criteria, HistoryReportReopened, HistoryRequestsListed, Period
+from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, Period
 from messages.history_report import ListedRequest
+from store.accounts import accounts
 from store.history import releases, requests
 from store.history.requests import Request
 
@@ -27,6 +30,8 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     message = context.message
     public_key(message.answer_key)
     role = await _role_of(context, message.requester)
+    if message.only is not None:
+        return await _one_request(context, message.only, role)
     if message.is_waiting:
         if not role.is_admin:
             raise Refuse("not_an_administrator", "Only administrators decide on requests.", field="is_waiting")
@@ -34,7 +39,40 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     else:
         account_id = "" if role.is_admin else message.requester
         found = [*await requests.listed(context.tx, account_id, before=message.before or sys.maxsize, most=_PAGE)]
-    return await answer(context, "", "complete", requests=tuple(_listed(one) for one in found))
+    return await answer(context, "", "complete", requests=await _with_names(context, found))
+
+
+async def _one_request(context: HandlerContext[HistoryRequestsListed], request_id: str, role: Role) -> Done:
+    """Answer with one request, or with none if the user's list would not have it."""
+    account_id = context.message.requester
+    request = await requests.get(context.tx, request_id)
+    if request is None or (account_id not in (request.requester_id, request.on_behalf_of) and not role.is_admin):
+        return await answer(context, "", "complete", requests=())
+    (listed,) = await _with_names(context, [request])
+    try:
+        await _check_may_still_see(context, request, role)
+    except Refuse:  # what the user typed stays readable, but nothing that the search found
+        return await answer(context, "", "complete", requests=(listed,))
+    found = {
+        "persons": persons_to_choose(context, request) if account_id == request.requester_id else (),
+        "report_ids": await report_ids(context, request),
+        "patient_ids": request.patient_ids if request.audience == "treating" else (),
+    }
+    return await answer(context, "", "complete", record=request.record, requests=(listed.model_copy(update=found),))
+
+
+async def _check_may_still_see(context: AnyContext, request: Request, role: Role) -> None:
+    if not role.is_admin:
+        account_id = context.message.requester
+        supervisor = request.on_behalf_of if account_id == request.requester_id else ""
+        actor, sees = await reader_of(context, account_id, supervisor or None)
+        await check_case(context, actor, sees, request.case_number)
+
+
+async def _with_names(context: AnyContext, found: Sequence[Request]) -> tuple[ListedRequest, ...]:
+    ids = {account_id for one in found for account_id in (one.requester_id, one.on_behalf_of) if account_id}
+    names = {one: account.name for one in sorted(ids) if (account := await accounts.get(context.tx, one))}
+    return tuple(_listed(one, names) for one in found)
 
 
 @handles(HistoryReportReopened, private_answer=sealed_answer)
@@ -46,10 +84,7 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     request = await requests.get(context.tx, message.request_id)
     if request is None or (message.requester not in (request.requester_id, request.on_behalf_of) and not role.is_admin):
         raise Refuse("request_unknown", "This user may not open a request of this id.", field="request_id")
-    if not role.is_admin:  # the user must still have the right
-        supervisor = request.on_behalf_of if message.requester == request.requester_id else ""
-        actor, sees = await reader_of(context, message.requester, supervisor or None)
-        await check_case(context, actor, sees, request.case_number)
+    await _check_may_still_see(context, request, role)
     outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)  # it may refuse
     released = await releases.patients(context.tx, request.request_id)
     await note_release(context, request, released, message.requester, role.name, message.reason)
@@ -63,7 +98,7 @@ async def _role_of(
     return context.programme.roles.named(account.role)
 
 
-def _listed(one: Request) -> ListedRequest:
+def _listed(one: Request, names: Mapping[str, str]) -> ListedRequest:
     return ListedRequest(
         no=one.no,
         request_id=one.request_id,
@@ -76,4 +111,7 @@ def _listed(one: Request) -> ListedRequest:
         period=Period(from_on=one.from_on, to_on=one.to_on),
         case_number=one.case_number,
         reason=one.reason,
+        animal=Animal.model_validate_json(one.animal) if one.animal else None,
+        requester_name=names.get(one.requester_id),
+        on_behalf_of_name=names.get(one.on_behalf_of),
     )

@@ -179,9 +179,7 @@ def _chosen(context: HandlerContext[HistoryPersonChosen], request: Request, list
     numbers, minutes = set(context.message.persons), context.policy.history_choice_minutes
     chosen = [patient_id for patient_id, person in listed.items() if person.no in numbers]
     new = [one for one in chosen if one not in request.patient_ids]
-    is_open = request.state == "choose" or (request.state == "complete" and request.audience in _SEE_SIMILAR)
-    is_old = context.now - (request.answered_at or request.asked_at) > timedelta(minutes=minutes)
-    if not is_open or is_old or not listed or (chosen and not new):
+    if not _is_list_open(context, request) or not listed or (chosen and not new):
         text = f"A list is valid for {minutes} minutes, and each person can be chosen once. Ask again."
         raise Refuse("list_expired", text, field="request_id")
     if len(chosen) != len(numbers):
@@ -189,6 +187,18 @@ def _chosen(context: HandlerContext[HistoryPersonChosen], request: Request, list
     if len({listed[one].animal_name is None for one in (*request.patient_ids, *new) if one in listed}) > 1:
         raise Refuse("person_and_animal", "A report is for persons or for animals. Choose one kind.", field="persons")
     return new
+
+
+def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[ListedPerson, ...]:
+    """Return the persons whom ``history.person_chosen`` accepts now (rules 83–85)."""
+    listed = _listed(request) if _is_list_open(context, request) else {}
+    return tuple(one for patient_id, one in listed.items() if patient_id not in request.patient_ids)
+
+
+def _is_list_open(context: HandlerContext[Any], request: Request) -> bool:
+    is_open = request.state == "choose" or (request.state == "complete" and request.audience in _SEE_SIMILAR)
+    age = context.now - (request.answered_at or request.asked_at)
+    return is_open and age <= timedelta(minutes=context.policy.history_choice_minutes)
 
 
 def _birth_dates(request: Request) -> set[str]:

@@ -23,7 +23,7 @@ _YEAR: Final = timedelta(days=366)
 _FILLS_MAX: Final = 500
 
 
-@oldest_first(owners.prescriber, page=25)
+@oldest_first(owners.prescriber, page=25, states=("open",))
 async def reviews_due(context: AnyContext, rows: Sequence[Row]) -> Sequence[DueReview]:
     """Reviews of patients' records that are overdue or due soon."""
     found = []
@@ -49,6 +49,19 @@ async def posted_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[Po
     return found
 
 
+@newest_first(owners.account, page=25)
+async def own_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[PostedAlert]:
+    """One's own alerts about patients, also withdrawn ones."""
+    found = []
+    for row in rows:
+        patient = ListedPatient(patient_id=row["patient_key"] + row["part"])
+        if row["reports"]:  # otherwise an alert would turn any id into a name
+            _, patient_id = await patients.resolve(context.tx, row["patient_key"], row["part"])
+            patient = await _recent_patient(context, patient_id)
+        found.append(shown(PostedAlert, row, patient=patient))
+    return found
+
+
 async def _recent_patient(context: AnyContext, patient_id: str) -> ListedPatient:
     return await _patient(context, patient_id, context.today - _YEAR, context.today)
 
@@ -60,7 +73,7 @@ async def _patient(context: AnyContext, patient_id: str, from_on: date, to_on: d
     """
     owned = await owned_by(context.tx, [patient_id])
     found = await fills.of_keys(context.tx, owned.keys, from_on=from_on, to_on=to_on, most=_FILLS_MAX)
-    if context.message.list != "posted_alerts":
+    if context.message.list in ("reviews_due", "alerts"):
         actor = await actor_of(context, context.message.reader, context.message.on_behalf_of, field="reader")
         if not any(await are_own(context.tx, actor.acts_for, found)):
             found = ()

@@ -1,4 +1,4 @@
-"""Lists about people and their requests: delegates, registrations, tickets and misconduct cases (rules 6, 7, 25, 75)."""
+"""Lists about people and their requests: registrations, tickets and misconduct cases (rules 6, 7, 25, 75)."""
 
 from __future__ import annotations
 
@@ -7,14 +7,13 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.lists import owners
+from handlers.lists.delegates import delegates as delegates  # noqa: PLC0414 - its place in version 0.2.0
 from handlers.lists.reading import newest_first, oldest_first, shown
 from handlers.registration.states import PENDING, STEPS, expires_on, missing
 from handlers.registration.transitions import facts_of, role_of
 from messages.list import (
     AskedSupervisor,
     ConductCase,
-    DelegateLink,
-    LinkedPerson,
     ListedDocument,
     ListedRegistration,
     ListedStep,
@@ -28,18 +27,6 @@ from store.registration import registrations as stored
 
 _OF_REQUESTER: Final = frozenset({"answered", "resolved", "closed", "reopened", "reply_received"})
 """The steps of a ticket that its requester sees. The others have texts that the staff wrote for each other."""
-
-
-@newest_first(owners.account, page=50)
-async def delegates(_: AnyContext, rows: Sequence[Row]) -> Sequence[DelegateLink]:
-    """One's own delegates and supervisors, and requests for a link."""
-
-    def person(row: Row, side: str) -> LinkedPerson:
-        return LinkedPerson(id=row[f"{side}_id"], name=row[f"{side}_name"], email=row[f"{side}_email"])
-
-    return [
-        shown(DelegateLink, row, delegate=person(row, "delegate"), supervisor=person(row, "supervisor")) for row in rows
-    ]
 
 
 @newest_first(owners.requester, page=20)

@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Literal
 
 from store.contract import Row, Transaction, as_moment, as_text
+from store.fields import read
 from store.paging import paged
 
 
@@ -25,6 +26,18 @@ class SupervisorLink:
     def is_open(self) -> bool:
         """Return whether the supervisor approved the link or can still do so."""
         return self.is_supervisor_active and self.state in ("asked", "approved")
+
+
+@dataclass(frozen=True, slots=True)
+class OpenLink:
+    """A link that is asked for or approved. ``delegate_state`` is that of the account, or ``applicant``."""
+
+    state: Literal["asked", "approved"]
+    delegate_id: str
+    delegate_email: str
+    delegate_state: str
+    supervisor_id: str
+    supervisor_email: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +97,17 @@ async def links(tx: Transaction, delegate_id: str) -> Sequence[SupervisorLink]:
         )
         for row in await tx.rows("delegates.links", delegate_id=delegate_id)
     ]  # fmt: skip
+
+
+async def of_account(tx: Transaction, account_id: str) -> Sequence[OpenLink]:
+    """Return the open links of an account, as delegate or as supervisor."""
+    return [read(OpenLink, row) for row in await tx.rows("delegates.of_account", account_id=account_id)]
+
+
+async def roster_since(tx: Transaction, supervisor_id: str) -> datetime | None:
+    """Return the moment from which the days until the next confirmation count, or None without delegates (rule 23)."""
+    row = await tx.row("delegates.roster_since", supervisor_id=supervisor_id)
+    return None if row is None or row["since"] is None else as_moment(row["since"])
 
 
 async def end(tx: Transaction, delegate_id: str, supervisor_id: str, *, now: datetime, reason: str | None) -> bool:

@@ -41,6 +41,20 @@ JOIN accounts ON account_id = delegate_id AND accounts.state IN ('active', 'susp
 WHERE supervisor_id = :supervisor_id AND delegate_links.state = 'approved' AND account_id > :after_id
 ORDER BY account_id LIMIT :most
 
+-- name: of_account
+-- Rule 23: The links that the list ``delegates`` shows to an account. The other side may be an applicant or a closed account.
+SELECT l.state, l.delegate_id, coalesce(d.email, r.email) AS delegate_email, coalesce(d.state, 'applicant') AS delegate_state,
+    l.supervisor_id, s.email AS supervisor_email
+FROM delegate_links AS l JOIN accounts AS s ON s.account_id = l.supervisor_id
+    JOIN registrations AS r ON r.registration_id = l.delegate_id LEFT JOIN accounts AS d ON d.account_id = l.delegate_id
+WHERE (l.delegate_id = :account_id OR l.supervisor_id = :account_id) AND l.state IN ('asked', 'approved') ORDER BY l.no
+
+-- name: roster_since
+-- Rule 23: When a supervisor last confirmed the list, or else approved its first delegate. NULL if the list is empty.
+SELECT coalesce(max(confirmed_at), min(decided_at)) AS since
+FROM delegate_links LEFT JOIN roster_confirmations ON roster_confirmations.supervisor_id = delegate_links.supervisor_id
+WHERE delegate_links.supervisor_id = :supervisor_id AND state = 'approved'
+
 -- name: confirm
 INSERT INTO roster_confirmations (supervisor_id, confirmed_at) VALUES (:supervisor_id, :confirmed_at)
 ON CONFLICT (supervisor_id) DO UPDATE SET confirmed_at = excluded.confirmed_at
@@ -52,7 +66,6 @@ SELECT supervisors.account_id, supervisors.email, supervisors.first_name, superv
     COALESCE(confirmed_at, min(delegate_links.decided_at)) AS since
 FROM delegate_links
 JOIN accounts AS supervisors ON supervisors.account_id = delegate_links.supervisor_id AND supervisors.state = 'active'
-JOIN accounts AS members ON members.account_id = delegate_links.delegate_id AND members.state IN ('active', 'suspended')
 LEFT JOIN roster_confirmations ON roster_confirmations.supervisor_id = delegate_links.supervisor_id
 WHERE delegate_links.state = 'approved' AND supervisors.account_id > :after_id
 GROUP BY supervisors.account_id, supervisors.email, supervisors.first_name, supervisors.last_name, confirmed_at

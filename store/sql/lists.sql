@@ -1,9 +1,13 @@
 -- name: reviews_due sqlite
 -- Rule 55: The reviews that a prescriber must do by a day, the earliest first.
+-- The state 'open' leaves out those made today, which the projection may not have read yet.
 SELECT due_on || ' ' || began_on || ' ' || patient_id AS mark, patient_id, due_on, reviewed_on, last_filled_on
 FROM treatments INDEXED BY treatments_by_prescriber
 WHERE prescriber = :owner AND prescriber <> '' AND ends_on >= :today AND due_on <= :due_to
     AND mark > :after AND :only IN ('', patient_id)
+    AND NOT EXISTS (SELECT 1 FROM reviews AS r WHERE CAST(:state AS TEXT) = 'open'
+        AND r.patient_key = substr(treatments.patient_id, 1, 32) AND r.reviewed_on = :today
+        AND r.part = substr(treatments.patient_id, 33) AND treatments.prescriber IN (r.prescriber_dea, r.prescriber_npi))
 ORDER BY mark LIMIT :most
 
 -- name: reviews_due postgres
@@ -16,6 +20,9 @@ SELECT t.due_on || ' ' || t.began_on || ' ' || t.patient_id AS mark, t.patient_i
 FROM years CROSS JOIN LATERAL (SELECT * FROM treatments WHERE duty_ends_in = years.year AND prescriber = :owner OFFSET 0) AS t
 WHERE t.ends_on >= :today AND t.due_on <= :due_to
     AND t.due_on || ' ' || t.began_on || ' ' || t.patient_id > :after AND CAST(:only AS TEXT) IN ('', t.patient_id)
+    AND NOT EXISTS (SELECT 1 FROM reviews AS r WHERE CAST(:state AS TEXT) = 'open'
+        AND r.patient_key = substr(t.patient_id, 1, 32) AND r.reviewed_on = :today
+        AND r.part = substr(t.patient_id, 33) AND t.prescriber IN (r.prescriber_dea, r.prescriber_npi))
 ORDER BY mark LIMIT :most
 
 -- name: alerts
@@ -30,22 +37,18 @@ WHERE a.noticed_on = days.day AND a.prescriber = :owner AND a.raised_on >= :aler
     AND a.raised_on || ' ' || a.patient_id || ' ' || a.rule < :after AND CAST(:only AS TEXT) IN ('', a.patient_id)
 ORDER BY mark DESC LIMIT :most
 
+-- name: own_alerts
+-- Rule 28: The alerts of an author, the latest first. ``reports`` counts the author's reports about the patient.
+SELECT a.no AS mark, a.alert_id, a.patient_key, a.part, a.author_id AS author, a.concern, a.text, a.posted_at, a.withdrawn_at,
+    (SELECT count(*) FROM history_releases AS r
+        WHERE r.patient_id = a.patient_key || a.part AND a.author_id IN (r.account_id, r.on_behalf_of)) AS reports
+FROM patient_alerts AS a
+WHERE a.author_id = :owner AND a.no < :after AND CAST(:only AS TEXT) IN ('', a.alert_id) ORDER BY a.no DESC LIMIT :most
+
 -- name: posted_alerts
 -- Rule 28: Alerts of users that are not withdrawn, the latest first.
-SELECT no AS mark, alert_id, patient_key, part, author_id AS author, concern, text, posted_at FROM patient_alerts
+SELECT no AS mark, alert_id, patient_key, part, author_id AS author, concern, text, posted_at, withdrawn_at FROM patient_alerts
 WHERE state = 'posted' AND no < :after AND CAST(:only AS TEXT) IN ('', alert_id) ORDER BY no DESC LIMIT :most
-
--- name: delegates
--- Rules 7 and 23: The links of an account, as delegate or supervisor, the latest first. An applicant has no account yet.
-SELECT l.no AS mark, l.state, l.asked_at, l.delegate_id, l.supervisor_id, s.email AS supervisor_email,
-    s.first_name || ' ' || s.last_name AS supervisor_name, coalesce(d.email, r.email) AS delegate_email,
-    coalesce(d.first_name, r.first_name) || ' ' || coalesce(d.last_name, r.last_name) AS delegate_name,
-    CASE WHEN d.no IS NULL THEN 1 ELSE 0 END AS registration
-FROM delegate_links AS l JOIN accounts AS s ON s.account_id = l.supervisor_id
-    JOIN registrations AS r ON r.registration_id = l.delegate_id LEFT JOIN accounts AS d ON d.account_id = l.delegate_id
-WHERE (l.delegate_id = :owner OR l.supervisor_id = :owner) AND l.state IN ('asked', 'approved') AND l.no < :after
-    AND CAST(:only AS TEXT) IN ('', l.delegate_id, l.supervisor_id)
-ORDER BY l.no DESC LIMIT :most
 
 -- name: tickets
 -- Rules 70 to 75: The tickets of a requester, the latest first.

@@ -1,0 +1,46 @@
+"""Decide on links and end them. The delegate may be an applicant, whose registration then follows (rules 7, 23)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from handlers.accounts.delegates import decide_link, end_link, named_links
+from handlers.context import AnyContext, HandlerContext
+from handlers.outcomes import Done
+from handlers.registration import notices
+from handlers.registration.states import PENDING
+from handlers.registration.transitions import save
+from handlers.registry import handles
+from messages.delegate import DelegateDecided, DelegateUnlinked
+from store.accounts import delegates
+from store.accounts.delegates import OpenLink
+from store.registration import registrations
+
+
+@handles(DelegateDecided)
+async def link_decided(context: HandlerContext[DelegateDecided]) -> Done:
+    """Approve or refuse any request that the list ``delegates`` shows (rules 7, 23)."""
+    links = await named_links(context)
+    outcome = await decide_link(context)
+    await _update_applicants(context, links)
+    return outcome
+
+
+@handles(DelegateUnlinked)
+async def link_ended(context: HandlerContext[DelegateUnlinked]) -> Done:
+    """End any link that the list ``delegates`` shows (rule 23)."""
+    links = await named_links(context)
+    outcome = await end_link(context)
+    await _update_applicants(context, links)
+    return outcome
+
+
+async def _update_applicants(context: AnyContext, links: Iterable[OpenLink]) -> None:
+    """Store the new state of each registration. E-mail an applicant who has no supervisor left."""
+    for link in links:
+        registration = await registrations.get(context.tx, link.delegate_id)
+        if registration is not None and registration.state in PENDING:
+            has_supervisor = any(one.is_open for one in await delegates.links(context.tx, link.delegate_id))
+            saved = await save(context, registration, has_new_request=not has_supervisor)
+            if not has_supervisor:
+                notices.supervisors_refused(context, saved, context.message.reason)
