@@ -38,30 +38,31 @@ _INDENT: Final = 16
 
 
 @cache
-def _environment() -> Environment:
-    environment = Environment(
+def environment() -> Environment:
+    """Return the templates of the report, with their filters."""
+    made = Environment(
         loader=PackageLoader("workers.history_page"),
         autoescape=True,
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {name: getattr(wording, name) for name in _FILTERS}
-    environment.filters |= {"drug": fills.drug_name, "amount": fills.amount, "dose": fills.dose, "percent": percent}
-    environment.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
-    environment.globals |= {
+    made.filters |= {name: getattr(wording, name) for name in _FILTERS}
+    made.filters |= {"drug": fills.drug_name, "amount": fills.amount, "dose": fills.dose, "percent": percent}
+    made.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
+    made.globals |= {
         "notices_of": gaps.notices_of,
         "span": wording.span,
         "count": wording.count,
         "DAY": DAY,
-        "differences": _differences,
+        "differences": differences,
     }
-    return environment
+    return made
 
 
 def report_page(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
     """Return the report as an HTML page. ``listed`` and ``animal`` are what its answer says beside it."""
-    return _environment().get_template("report.html").render(v=view(report, listed), r=report, animal=animal)
+    return environment().get_template("report.html").render(v=view(report, listed), r=report, animal=animal)
 
 
 def answer_page(answer: HistoryAnswer, criteria: Criteria, account: str) -> str:
@@ -69,10 +70,10 @@ def answer_page(answer: HistoryAnswer, criteria: Criteria, account: str) -> str:
     if answer.report is not None:
         return report_page(answer.report, answer.persons, answer.animal)
     title = _TITLES.get(answer.outcome, "There is no report")
-    return _environment().get_template("search.html").render(a=answer, c=criteria, account=account, title=title)
+    return environment().get_template("search.html").render(a=answer, c=criteria, account=account, title=title)
 
 
-def _differences(one: ListedPerson, criteria: Criteria) -> str:
+def differences(one: ListedPerson, criteria: Criteria) -> str:
     """Say what is another one than the user asked for: first name and birth date."""
     names = {"first_name": "first name", "last_name": "last name", "date_of_birth": "birth date"}
     found = [
@@ -87,7 +88,7 @@ def _differences(one: ListedPerson, criteria: Criteria) -> str:
 def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
     """Return the top of the page as text: the patient, what is active, and what to look at."""
     page = (
-        _environment()
+        environment()
         .get_template("summary.html")
         .render(v=view(report, listed), r=report, animal=animal)
         .replace("\n", " ")
