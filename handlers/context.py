@@ -54,6 +54,8 @@ class Programme:
     """The person who authorises an Admin (rule 10). If None, the administrators do."""
     contact: str = "the program"
     """The name and phone number that pharmacies can call."""
+    support_staff: tuple[str, ...] = ()
+    """Who works on tickets besides the administrators (rule 73). If empty, any address without an account may."""
 
 
 @dataclass(slots=True, kw_only=True)

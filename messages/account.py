@@ -30,6 +30,7 @@ from messages.results import (
     StateOfAccount,
     StoredPassword,
 )
+from messages.rights import allow
 
 Ground = Literal["agreement_breach", "policy_breach", "not_cooperating", "credential_lost", "other"]
 """The reason why an administrator takes access away (rule 20)."""
@@ -40,6 +41,7 @@ class FromAddress(Message):
 
     about = "address"
     acted_by = person(address="account_holders")
+    rights = allow(address="anyone")
 
     address: Email
 
@@ -50,7 +52,8 @@ class FromUser(Message):
     builds_on = "account_id"
     about = "account_id"
     acted_by = person(account_id="account_holders")
-    refusals = codes("account_unknown")
+    rights = allow(account_id="holder")
+    refusals = codes("account_closed", "account_unknown")
 
     account_id: Reference
 
@@ -61,7 +64,8 @@ class FromAdministrator(Message):
     builds_on = "account_id"
     about = "account_id"
     acted_by = person(administrator="administrators")
-    refusals = codes("account_unknown", "not_an_administrator")
+    rights = allow(administrator="administrator", never_own="account")
+    refusals = codes("account_unknown", "not_an_administrator", "own_account")
 
     account_id: Reference
     administrator: Email
@@ -73,6 +77,7 @@ class AccountLoginAttempted(FromAddress):
     The workers check the password, count failures and answer (rules 34–37).
     """
 
+    rights = allow(address="login")
     refusals = codes("expired", "locked", "not_active", "password_not_readable", "wrong")
     events = publishes("account.locked")
     returns = AcceptedLogin
@@ -84,6 +89,7 @@ class AccountLoginAttempted(FromAddress):
 class AccountLoginSucceeded(FromAddress):
     """Someone logged in at a portal that checks passwords itself (rule 34)."""
 
+    rights = allow(address="login")
     refusals = codes("expired", "locked", "not_active", "wrong")
     returns = AcceptedLogin
     refuses_with = RefusedLogin
@@ -112,6 +118,7 @@ class AccountPasswordReset(Message):
 
     about = "reset_id"
     acted_by = person(reset_id="account_holders")
+    rights = allow(reset_id="anyone")
     refusals = codes(
         "link_not_valid", "password_not_readable", "password_too_common", "password_too_weak", "password_unchanged",
         "token_not_readable",
@@ -127,9 +134,10 @@ class AccountPasswordReset(Message):
 class AccountPasswordSet(FromUser):
     """A user set a new password (rules 30, 31 and 38)."""
 
+    rights = allow(account_id="active_holder")
     refusals = codes(
-        "account_closed", "password_not_readable", "password_too_common", "password_too_weak", "password_unchanged",
-        "superseded",
+        "account_closed", "account_not_active", "password_not_readable", "password_too_common", "password_too_weak",
+        "password_unchanged", "superseded",
     )  # fmt: skip
     events = publishes("account.password_set")
     returns = StoredPassword
@@ -175,7 +183,8 @@ class AccountEmailChangeRequested(FromUser):
     The new address takes effect when the user opens the link that is sent to it.
     """
 
-    refusals = codes("account_closed", "address_in_use", "address_unchanged")
+    rights = allow(account_id="active_holder")
+    refusals = codes("account_closed", "account_not_active", "address_in_use", "address_unchanged")
 
     new_email: Email
 
@@ -185,6 +194,7 @@ class AccountEmailChangeConfirmed(Message):
 
     about = "change_id"
     acted_by = person(change_id="account_holders")
+    rights = allow(change_id="anyone")
     refusals = codes("account_closed", "address_in_use", "address_unchanged", "link_not_valid", "token_not_readable")
     events = publishes("account.email_changed")
     returns = ConfirmedAddress
@@ -245,6 +255,7 @@ class AccountTermsPublished(Message):
 
     about = "version"
     acted_by = person(administrator="administrators")
+    rights = allow(administrator="administrator")
     refusals = codes("not_an_administrator", "version_exists")
     events = publishes("account.terms_published")
 

@@ -21,6 +21,7 @@ from messages.message import (
     publishes,
 )
 from messages.results import StoredAgencyList
+from messages.rights import allow
 
 Deficiency = Literal["signature", "completeness", "legibility", "expired", "other"]
 
@@ -31,6 +32,7 @@ class FromAdministrator(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(administrator="administrators")
+    rights = allow(administrator="administrator", never_own="registration")
     refusals = codes("not_an_administrator", "not_pending", "own_registration", "registration_unknown")
 
     registration_id: Reference
@@ -43,6 +45,7 @@ class ApprovalSupervisorDecided(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(supervisor="supervisors")
+    rights = allow(supervisor="supervisor")
     refusals = codes("not_a_supervisor", "not_pending", "nothing_asked", "registration_unknown", "supervisor_unknown")
     events = publishes("approval.supervisor_decided")
 
@@ -102,6 +105,7 @@ class ApprovalAgencyListReceived(Message):
 
     about = "agency"
     acted_by = person(administrator="administrators")
+    rights = allow(administrator="administrator")
     refusals = codes("in_the_future", "not_an_administrator", "superseded")
     events = publishes("approval.agency_list_received")
     returns = StoredAgencyList
@@ -129,6 +133,7 @@ class ApprovalAdminAuthorised(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(programme_manager="administrators")
+    rights = allow(programme_manager="programme_manager", never_own="registration")
     refusals = codes(
         "not_an_administrator", "not_needed", "not_pending", "not_the_programme_manager", "own_registration",
         "registration_unknown",

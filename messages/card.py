@@ -9,6 +9,7 @@ from pydantic import StringConstraints
 from messages.history import AnswerKey
 from messages.message import Day, Items, Message, Moment, Part, Reference, codes, person
 from messages.results import StoredCards
+from messages.rights import allow
 
 CardNumber = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$")]
 """A number as it is on the card. Comparisons ignore case, spaces and dashes."""
@@ -29,6 +30,7 @@ class CardRosterReceived(Message):
     """
 
     returns = StoredCards
+    rights = allow()
 
     as_of: Moment
     cards: Annotated[tuple[Card, ...], Items(5000, least=1)]
@@ -39,6 +41,7 @@ class CardChecked(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="card_checker")
     refusals = codes("account_not_active", "no_cards", "no_reply_to", "not_valid", "too_old")
 
     request_id: Reference

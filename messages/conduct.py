@@ -9,6 +9,7 @@ from typing import Literal
 
 from messages.message import Email, Line, Message, Prose, Reference, ShortLine, codes, person, publishes
 from messages.results import NewConductCase
+from messages.rights import allow
 
 What = Literal["unauthorised_use", "suspected_misuse", "policy_violation"]
 Finding = Literal["substantiated", "unsubstantiated", "unfounded"]
@@ -20,7 +21,8 @@ class FromAdministrator(Message):
     builds_on = "case_id"
     about = "case_id"
     acted_by = person(actor="administrators")
-    refusals = codes("case_unknown", "not_an_administrator")
+    rights = allow(actor="administrator", never_own="case")
+    refusals = codes("case_unknown", "not_an_administrator", "own_case")
 
     case_id: Reference
     actor: Email
@@ -31,6 +33,7 @@ class ConductReported(Message):
 
     about = "case_id"
     acted_by = person(reporter_email="anyone")
+    rights = allow(reporter_email="anyone")
     refusals = codes("case_exists")
     events = publishes("conduct.reported")
     returns = NewConductCase

@@ -8,6 +8,7 @@ from pydantic import StringConstraints, model_validator
 
 from messages.message import Day, Email, Items, Line, Message, Moment, Part, Reference, ShortLine, codes, publishes
 from messages.results import AppliedCredential, AppliedRoster
+from messages.rights import allow
 
 Number = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9 .\-/]{0,39}$")]
 """A number as the licensing system writes it. Comparisons ignore case, spaces, dots and dashes."""
@@ -24,6 +25,7 @@ class CredentialChanged(Message):
     """
 
     builds_on = "account_id"
+    rights = allow()
     refusals = codes("account_unknown", "not_a_dea_number", "number_unknown", "superseded")
     events = publishes("account.reinstated", "account.suspended", "credential.changed")
     returns = AppliedCredential
@@ -64,6 +66,7 @@ class CredentialRosterReceived(Message):
     A long list arrives in several messages.
     """
 
+    rights = allow()
     events = publishes("account.reinstated", "account.suspended", "credential.roster_received")
     returns = AppliedRoster
 

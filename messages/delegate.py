@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Literal
 
 from messages.message import Email, Items, Message, Prose, Reference, codes, person, publishes
+from messages.rights import allow
 
 
 class DelegateLinked(Message):
@@ -15,6 +16,7 @@ class DelegateLinked(Message):
 
     about = "delegate"
     acted_by = person(delegate="account_holders", supervisor="supervisors")
+    rights = allow(delegate="delegate", supervisor="supervisor")
     refusals = codes("already_linked", "delegate_unknown", "not_a_delegate", "not_a_supervisor", "supervisor_unknown")
     events = publishes("delegate.linked")
 
@@ -31,6 +33,7 @@ class DelegateDecided(Message):
 
     about = "delegate"
     acted_by = person(supervisor="supervisors")
+    rights = allow(supervisor="supervisor")
     refusals = codes("delegate_unknown", "not_a_delegate", "not_a_supervisor", "nothing_asked", "supervisor_unknown")
     events = publishes("delegate.decided")
 
@@ -50,6 +53,7 @@ class DelegateUnlinked(Message):
 
     about = "delegate"
     acted_by = person(delegate="account_holders", supervisor="supervisors")
+    rights = allow(delegate="holder_by_address", supervisor="holder_by_address")
     refusals = codes("account_unknown", "not_linked")
     events = publishes("delegate.unlinked")
 
@@ -65,6 +69,7 @@ class DelegateConfirmed(Message):
 
     about = "supervisor"
     acted_by = person(supervisor="supervisors")
+    rights = allow(supervisor="supervisor")
     refusals = codes("not_a_supervisor", "roster_differs", "supervisor_unknown")
     events = publishes("delegate.confirmed")
 

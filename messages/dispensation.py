@@ -31,12 +31,14 @@ from messages.envelope import ASAP
 from messages.list import ListPage, Mark
 from messages.message import Day, Items, Message, Moment, Part, Reference, codes, publishes
 from messages.results import RecordVerdict, SubmissionReport
+from messages.rights import allow
 
 
 class DispensationFileSubmitted(Message):
     """A sender submits an ASAP file as it is."""
 
     content_type: ClassVar[str] = ASAP
+    rights = allow()
     refusals = codes(
         "dispenser_unknown", "file_failed", "nothing_stored", "partly_stored", "test_file", "zero_report_refused"
     )
@@ -130,6 +132,7 @@ class Record(Part):
 class DispensationRecordSubmitted(Message, Record):
     """A sender submits one dispensing record in JSON."""
 
+    rights = allow()
     refusals = codes("dispenser_unknown", *RECORD_CHECKS)
     returns = RecordVerdict
 
@@ -148,6 +151,7 @@ class DispensationRecordsSubmitted(Message):
     """
 
     about = "transaction"
+    rights = allow()
     refusals = codes("dispenser_unknown", "file_failed", "nothing_stored", "partly_stored")
     events = publishes("submission.processed")
     returns = SubmissionReport
@@ -165,6 +169,7 @@ class DispensationListRequested(Message):
     """
 
     about = "list"
+    rights = allow()
     refusals = codes("not_valid")
     returns = ListPage
 

@@ -9,6 +9,7 @@ from pydantic import AfterValidator, StringConstraints, model_validator
 from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.message import Day, Email, Items, Line, Message, Phone, ShortLine, codes, publishes
 from messages.results import RegisteredDispenser
+from messages.rights import allow
 
 
 def _dea(value: str) -> str:
@@ -44,6 +45,7 @@ class AboutDispenser(Message):
 
     builds_on = "dispenser"
     about = "dispenser"
+    rights = allow()
     refusals = codes("dispenser_unknown")
 
     dispenser: Number
@@ -56,6 +58,7 @@ class DispenserRegistered(Message):
     list is empty, nobody may. ``facility`` decides about exemptions (rule 43).
     """
 
+    rights = allow()
     refusals = codes("number_taken")
     events = publishes("dispenser.registered")
     returns = RegisteredDispenser

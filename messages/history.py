@@ -9,6 +9,7 @@ from pydantic import Field, StringConstraints, model_validator
 from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person, publishes
 from messages.registration import Sha256
 from messages.results import DisallowedQuery
+from messages.rights import allow
 
 Coordinate = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_-]{43}$")]
 """One coordinate of a public key: 32 bytes in base64url without padding."""
@@ -86,6 +87,7 @@ class HistoryRequested(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="history_reader", is_query=True)
     refusals = codes(
         "account_not_active", "field_missing", "no_active_case", "no_name", "no_queries", "no_reply_to",
         "not_a_birth_date", "not_a_delegate", "not_answered", "not_linked", "not_valid", "period_not_possible",
@@ -117,6 +119,7 @@ class HistoryPersonChosen(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="request_reader")
     refusals = codes(
         "account_not_active", "list_expired", "no_active_case", "no_queries", "not_a_delegate", "not_linked",
         "not_listed", "not_valid", "one_person_only", "person_and_animal", "request_unknown", "supervisor_missing",
@@ -137,6 +140,7 @@ class HistoryRequestDecided(Message):
 
     about = "request_id"
     acted_by = person(administrator="administrators")
+    rights = allow(administrator="administrator", never_own="request")
     refusals = codes("not_an_administrator", "nothing_to_decide", "own_request")
 
     request_id: Reference
@@ -151,9 +155,10 @@ class HistoryReportCollected(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="request_reader", is_query=True)
     refusals = codes(
-        "account_not_active", "no_active_case", "no_queries", "not_approved", "not_valid", "request_unknown",
-        "supervisor_missing", "too_many_fills", "training_missing",
+        "account_not_active", "no_active_case", "no_queries", "not_approved", "not_linked", "not_valid",
+        "request_unknown", "supervisor_missing", "too_many_fills", "training_missing",
     )  # fmt: skip
     events = publishes("conduct.reported")
     refuses_with = DisallowedQuery
@@ -172,6 +177,7 @@ class HistoryActivityRequested(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="history_reader", is_query=True)
     refusals = codes(
         "account_not_active", "field_missing", "no_numbers", "no_queries", "no_reply_to", "not_answered", "not_valid",
         "number_of_another", "own_fills_only", "period_not_possible", "report_erased", "report_key_missing",
@@ -201,6 +207,7 @@ class HistoryCopyRequested(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="history_reader", is_query=True)
     refusals = codes(
         "account_not_active", "no_name", "no_queries", "no_reply_to", "not_a_birth_date", "not_an_administrator",
         "not_answered", "not_valid", "period_not_possible", "report_erased", "report_key_missing", "request_exists",
@@ -225,6 +232,7 @@ class HistoryReportReopened(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="request_reader")
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_answered", "not_linked",
         "not_valid", "report_erased", "report_key_missing", "report_unknown", "request_unknown", "supervisor_missing",
@@ -247,6 +255,7 @@ class HistoryRequestsListed(Message):
     """
 
     acted_by = person(requester="account_holders")
+    rights = allow(requester="user")
     refusals = codes("account_not_active", "not_an_administrator", "not_valid")
 
     requester: Reference

@@ -11,6 +11,7 @@ from messages.history_report import Rule, Shown
 from messages.lists.terms import ListedTerms
 from messages.message import Day, Email, Line, Message, Moment, Reference, ShortLine, codes, person
 from messages.registration import Applicant
+from messages.rights import allow
 
 ListName = Literal[
     "alerts",
@@ -45,6 +46,7 @@ class ListRequested(Message):
 
     about = "list"
     acted_by = person(reader="account_holders", applicant="applicants", administrator="administrators")
+    rights = allow(reader="user", applicant="applicant_or_user", administrator="administrator")
     refusals = codes(
         "account_not_active", "email_unverified", "field_missing", "no_reviews", "not_a_delegate",
         "not_an_administrator", "not_linked", "not_valid", "supervisor_missing",

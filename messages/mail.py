@@ -10,6 +10,7 @@ from typing import Annotated, Literal
 from pydantic import StringConstraints
 
 from messages.message import Email, Message, Moment, Prose, codes, person
+from messages.rights import allow
 
 Permanence = Literal["permanent", "transient"]
 MailStatus = Annotated[str, StringConstraints(pattern=r"^[245]\.[0-9]{1,3}\.[0-9]{1,3}$")]
@@ -20,6 +21,7 @@ class MailBounced(Message):
     """An e-mail came back, because of a permanent or a temporary problem."""
 
     about = "address"
+    rights = allow()
 
     address: Email
     permanence: Permanence
@@ -32,7 +34,8 @@ class MailAddressRestored(Message):
 
     about = "address"
     acted_by = person(actor="administrators")
-    refusals = codes("address_not_marked")
+    rights = allow(actor="administrator")
+    refusals = codes("address_not_marked", "not_an_administrator")
 
     address: Email
     actor: Email

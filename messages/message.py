@@ -29,6 +29,7 @@ from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 import messages
 from messages.envelope import JSON
 from messages.identifiers import FIRST_YEAR
+from messages.rights import Rights
 
 _EMAIL = re.compile(
     r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+(\.[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+)*"
@@ -91,6 +92,8 @@ class Message(BaseModel):
 
     If there are two fields, the field ``by`` says who acts. Without ``by``, it is the field that has a value.
     """
+    rights: ClassVar[Rights | None] = None
+    """What each person of ``acted_by`` must be, and whom the message decides on. The workers do not start without it."""
     refusals: ClassVar[Mapping[str, tuple[str, str] | None]] = codes()
     """The codes with which the handler refuses, defers or partly accepts the message. Those of base classes count too."""
     events: ClassVar[Mapping[str, Mapping[str, str] | None]] = publishes()

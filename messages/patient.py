@@ -9,6 +9,7 @@ from pydantic import Field, StringConstraints, model_validator
 from messages.history import AnswerKey
 from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person
 from messages.results import MergedPatient, OnePatient, SeparatePatients
+from messages.rights import allow
 
 PatientKey = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}$")]
 """The key that the programme computes from the identifying facts."""
@@ -48,6 +49,7 @@ class FromAdministrator(Message):
 
     about = "patient_id"
     acted_by = person(administrator="administrators")
+    rights = allow(administrator="administrator")
     refusals = codes("not_an_administrator")
 
     administrator: Email
@@ -134,6 +136,7 @@ class PatientMixReported(Message):
 
     about = "request_id"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="user")
     refusals = codes("account_not_active", "no_report", "request_unknown")
 
     request_id: Reference
@@ -148,6 +151,7 @@ class PatientProposalsListed(Message):
     """
 
     acted_by = person(administrator="administrators")
+    rights = allow(administrator="administrator")
     refusals = codes("not_an_administrator", "not_valid", "too_many_fills")
 
     administrator: Email
@@ -164,6 +168,7 @@ class PatientAlertPosted(Message):
 
     about = "alert_id"
     acted_by = person(author="account_holders")
+    rights = allow(author="user")
     refusals = codes("account_not_active", "alert_exists", "told_apart")
 
     alert_id: Reference
@@ -181,7 +186,10 @@ class PatientAlertWithdrawn(Message):
 
     about = "alert_id"
     acted_by = person(author="account_holders", administrator="administrators")
-    refusals = codes("alert_unknown", "alert_withdrawn", "not_an_administrator", "not_the_author")
+    rights = allow(author="user", administrator="administrator")
+    refusals = codes(
+        "account_not_active", "alert_unknown", "alert_withdrawn", "not_an_administrator", "not_the_author",
+    )  # fmt: skip
 
     alert_id: Reference
     author: Reference | None = None

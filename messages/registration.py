@@ -23,6 +23,7 @@ from messages.message import (
     person_name,
     publishes,
 )
+from messages.rights import allow
 
 DocumentName = Literal["identity_form", "photo_id", "other"]
 """The notarised identity form, a copy of a photo ID, or another document that was asked for (rule 4)."""
@@ -81,6 +82,7 @@ class FromApplicant(Message):
     builds_on = "registration_id"
     about = "registration_id"
     acted_by = person(registration_id="applicants")
+    rights = allow(registration_id="applicant")
     refusals = codes("not_pending", "registration_unknown")
 
     registration_id: Reference
@@ -94,6 +96,7 @@ class RegistrationSubmitted(Message):
 
     about = "registration_id"
     acted_by = person(email="applicants")
+    rights = allow(email="anyone")
     refusals = codes(
         "address_in_use", "form_incomplete", "no_supervisors", "not_a_supervisor", "password_not_readable",
         "password_too_common", "password_too_weak", "registration_exists", "role_unknown", "supervisor_missing",

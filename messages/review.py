@@ -5,6 +5,7 @@ from __future__ import annotations
 from messages.message import Message, Moment, Reference, ShortLine, codes, person, publishes
 from messages.patient import NamedPatient
 from messages.results import DisallowedQuery, OnePatient
+from messages.rights import allow
 
 
 class AboutCase(Message):
@@ -25,6 +26,7 @@ class ReviewRecorded(Message):
 
     about = "patient"
     acted_by = person(reviewer="account_holders")
+    rights = allow(reviewer="reviewer")
     refusals = codes(
         "account_not_active", "in_the_future", "no_fills_yet", "no_reviews", "not_a_delegate", "not_linked",
         "supervisor_missing", "told_apart",
@@ -45,6 +47,7 @@ class ReviewRequested(Message):
 
     about = "patient"
     acted_by = person(requester="account_holders")
+    rights = allow(requester="record_reader", is_query=True)
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_linked", "supervisor_missing",
         "told_apart", "training_missing",
@@ -62,10 +65,12 @@ class ReviewRequested(Message):
 class ReviewCaseOpened(AboutCase):
     """A law enforcement user opened a case (rule 24)."""
 
+    rights = allow(account_id="investigator")
     refusals = codes("account_not_active", "case_open", "no_cases", "supervisor_missing")
 
 
 class ReviewCaseClosed(AboutCase):
     """A law enforcement user closed a case (rule 24)."""
 
-    refusals = codes("case_not_open")
+    rights = allow(account_id="user")
+    refusals = codes("account_not_active", "case_not_open")

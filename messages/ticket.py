@@ -10,6 +10,7 @@ from typing import Literal
 
 from messages.message import Email, Line, Message, PersonName, Phone, Prose, Reference, codes, person, publishes
 from messages.results import NewTicket
+from messages.rights import allow
 
 Category = Literal["critical", "high", "medium", "low"]
 EscalationTarget = Literal["vendor", "state_bureau"]
@@ -21,7 +22,8 @@ class FromStaff(Message):
     builds_on = "ticket_id"
     about = "ticket_id"
     acted_by = person(actor="administrators")
-    refusals = codes("ticket_unknown")
+    rights = allow(actor="staff")
+    refusals = codes("not_an_administrator", "ticket_unknown")
 
     ticket_id: Reference
     actor: Email
@@ -32,6 +34,7 @@ class TicketOpened(Message):
 
     about = "ticket_id"
     acted_by = person(requester_email="anyone")
+    rights = allow(requester_email="anyone")
     refusals = codes("ticket_exists")
     events = publishes("ticket.opened")
     returns = NewTicket
@@ -115,6 +118,7 @@ class TicketReplyReceived(Message):
 
     builds_on = "ticket_id"
     about = "ticket_id"
+    rights = allow()
     refusals = codes("reopening_over", "ticket_closed", "ticket_unknown")
     events = publishes("ticket.reply_received")
 

@@ -79,6 +79,7 @@ def programme_of(settings: Settings) -> Programme:
         publishers=Publishers(settings.publishers, settings.speaks_for, settings.legacy_publishers),
         audit_keys=settings.keys_of_audit(),
         report_keys=settings.keys_of_reports(),
+        support_staff=settings.support_staff,
         on_call=settings.on_call,
         operators_on_call=settings.operators_on_call,
         programme_manager=settings.programme_manager or None,

@@ -8,29 +8,26 @@ from pydantic import JsonValue
 
 from handlers.accounts.states import GROUNDS, NEXT, Decision, State
 from handlers.accounts.suspensions import CAUSES, record, reinstate, set_state
-from handlers.administrators import check_administrator
-from handlers.context import AnyContext, Context, HandlerContext
-from handlers.outcomes import Defer, Done, Refuse
+from handlers.context import Context, HandlerContext
+from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.roles import Role
+from handlers.rights.users import ACCOUNT_UNKNOWN as ACCOUNT_UNKNOWN  # noqa: PLC0414 - released here
+from handlers.rights.users import active_account as active_account  # noqa: PLC0414 - released here
+from handlers.rights.users import has_full_access as has_full_access  # noqa: PLC0414 - released here
 from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked, AccountSuspended
 from store.accounts import accounts, credentials, suspensions
 from store.accounts.accounts import Account
-from store.contract import Transaction
-from store.registration import agencies, registrations
-
-ACCOUNT_UNKNOWN = Defer("account_unknown", "No account of this id exists.")
+from store.registration import registrations
 
 M = TypeVar("M", AccountSuspended, AccountRevoked, AccountDeactivated, AccountReinstated)
 Closing = TypeVar("Closing", AccountSuspended, AccountRevoked, AccountDeactivated)
 
 
 async def _check(context: HandlerContext[M], decision: Decision) -> tuple[Account, State]:
-    """Return the account and its next state, if an administrator made the decision and it is possible."""
+    """Return the account and its next state, if the decision is possible."""
     account = await accounts.get_for_update(context.tx, context.message.account_id)
     if account is None:
         raise ACCOUNT_UNKNOWN
-    await check_administrator(context, context.message.administrator)
     state = NEXT[account.state][decision]
     if state is None:
         text = f"An account that is {account.state} cannot be {decision} (rule 20)."
@@ -119,20 +116,3 @@ async def _lacks_credentials(context: Context, account: Account) -> bool:
         else:
             await suspensions.end(context.tx, account.account_id, cause, now=context.now)
     return bool(await suspensions.causes(context.tx, account.account_id))
-
-
-async def active_account(context: AnyContext, account_id: str, *, field: str) -> Account:
-    """Return the active account that a field of the message names.
-
-    Raises:
-        Refuse: there is none.
-    """
-    account = await accounts.get(context.tx, account_id)
-    if account is None or account.state != "active":
-        raise Refuse("account_not_active", f"The {field} has no active account.", field=field)
-    return account
-
-
-async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:
-    """Return whether an account may do all that its role allows. Law enforcement needs a training first (rules 8, 9)."""
-    return not role.training or await agencies.is_trained(tx, account_id)

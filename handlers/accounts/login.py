@@ -16,7 +16,6 @@ from pydantic import JsonValue
 
 from handlers.accounts.access import ACCOUNT_UNKNOWN
 from handlers.accounts.passwords import CheckedPassword, check_password, warn_of_expiring_password
-from handlers.administrators import check_administrator
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
@@ -151,7 +150,6 @@ async def _new_terms(context: AnyContext, account: Account) -> str | None:
 async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
     """Store new terms of use. Users get an e-mail at the first login after they take effect (rule 26)."""
     message = context.message
-    await check_administrator(context, message.administrator)
     if not await terms.publish(
         context.tx, message.version, message.effective_on, by=message.administrator, now=context.now
     ):

@@ -7,7 +7,6 @@ from datetime import timedelta
 from handlers.accounts.access import ACCOUNT_UNKNOWN
 from handlers.accounts.passwords import open_sealed
 from handlers.accounts.suspensions import record
-from handlers.administrators import check_administrator
 from handlers.context import HandlerContext, PrepareContext
 from handlers.dates import moment_text
 from handlers.links import Link, is_secret_of, new_link
@@ -62,7 +61,6 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
     if account is None:
         raise ACCOUNT_UNKNOWN
     by = context.message.administrator
-    await check_administrator(context, by)
     if not await suspensions.decide_eligibility(context.tx, account.account_id, "kept", by=by, now=context.now):
         raise Refuse("nothing_to_look_at", "No change of this account waits for an administrator.", field="account_id")
     await record(context, account.account_id, "eligibility_kept", "reported", by)

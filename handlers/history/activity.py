@@ -18,8 +18,8 @@ from handlers.history.search import persons_of
 from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by, shown_to
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.reviews.reviews import note_refusal
 from handlers.reviews.treatments import DAY
+from handlers.rights.refused_queries import note_refusal
 from messages.history import HistoryActivityRequested, Period
 from store.contract import Row
 from store.dispensing import dispensers

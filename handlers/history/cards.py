@@ -7,12 +7,11 @@ from datetime import date
 
 from pydantic import JsonValue
 
-from handlers.accounts.access import active_account
 from handlers.context import HandlerContext
 from handlers.history.answers import public_key
 from handlers.history.permission import check_can_answer
 from handlers.history.sealing import seal
-from handlers.outcomes import DONE, Done, Refuse
+from handlers.outcomes import DONE, Done
 from handlers.patient_keys import keyed_hash
 from handlers.registry import handles
 from messages.card import CardChecked, CardRosterReceived
@@ -46,12 +45,9 @@ async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonVal
 
 @handles(CardChecked, private_answer=validity)
 async def checked(context: HandlerContext[CardChecked]) -> Done:
-    """Check that a user of the registry asks. The answer is made after the commit."""
+    """Check that the answer can be sent. The answer is made after the commit."""
     message = context.message
     public_key(message.answer_key)
-    account = await active_account(context, message.requester, field="requester")
-    if context.programme.roles.named(account.role).history != "cards":
-        raise Refuse("no_cards", "Only users of the marijuana registry check cards (rule 101).", field="requester")
     check_can_answer(context)
     return DONE
 

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.administrators import check_administrator
 from handlers.context import HandlerContext
 from handlers.history.answers import public_key, sealed_answer
-from handlers.history.permission import Asker, check_case, reader_of
+from handlers.history.permission import Asker, reader_of
 from handlers.history.requests import own_request, respond
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.reviews.reviews import note_refusal
 from messages.history import HistoryReportCollected, HistoryRequestDecided, Period
-from messages.message import normalise_address
 from store.accounts import accounts
 from store.history import requests
 
@@ -24,13 +21,10 @@ _COLLECTED_FROM = frozenset({"approved", "choose", "no-data"})
 async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     """Store the decision, and tell the investigator that there is one. The e-mail does not say which (rule 27)."""
     message = context.message
-    await check_administrator(context, message.administrator)
     request = await requests.get(context.tx, message.request_id)
     investigator = await accounts.get(context.tx, request.requester_id) if request else None
     if request is None or investigator is None or request.state != "received":
         raise Refuse("nothing_to_decide", "No request of this id waits for a decision.", field="request_id")
-    if normalise_address(investigator.email) == normalise_address(message.administrator):
-        raise Refuse("own_request", "Nobody decides on their own request (rule 97).", field="administrator")
     period = message.period or Period(from_on=request.from_on, to_on=request.to_on)
     await requests.decide(
         context.tx,
@@ -53,11 +47,7 @@ async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     message = context.message
     public_key(message.answer_key)
     request = await own_request(context)
-    try:
-        actor, sees = await reader_of(context, message.requester, None)
-        await check_case(context, actor, sees, request.case_number)
-    except Refuse as refusal:
-        raise await note_refusal(context, refusal, message.requester, None) from None
+    actor, sees = await reader_of(context, message.requester, None)
     if request.state not in _COLLECTED_FROM or request.collect_until is None or context.today > request.collect_until:
         raise Refuse("not_approved", f"The state of this request is {request.state} (rule 97).", field="request_id")
     return await respond(context, Asker(actor, sees, Period(from_on=request.from_on, to_on=request.to_on)), request)

@@ -8,21 +8,20 @@ from datetime import date, timedelta
 from types import MappingProxyType
 from typing import Any, Final, Literal, get_args
 
-from handlers.accounts.access import has_full_access
 from handlers.context import HandlerContext
 from handlers.history.matching import is_similar_name
 from handlers.history.originals import read_original
 from handlers.outcomes import Refuse
-from handlers.reviews.reviews import Actor, actor_of
+from handlers.rights.patients import check_case as check_case  # noqa: PLC0414 - released here
+from handlers.rights.patients import reader_of as reader_of  # noqa: PLC0414 - released here
+from handlers.rights.users import Actor
 from handlers.roles import History
 from messages.asap.fields import PLACEHOLDERS
 from messages.history import HistoryCopyRequested, HistoryRequested, Period
 from messages.history_report import Audience
-from store.accounts import accounts
 from store.contract import Row, Transaction
 from store.history import requests
 from store.registration import registrations
-from store.reviews import reviews
 
 _NEEDED: Final[Mapping[History, tuple[str, ...]]] = MappingProxyType(
     {
@@ -69,7 +68,6 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
     for name in _NEEDED.get(sees, ()):
         if not getattr(message, name):
             raise Refuse("field_missing", f"This role must give {name} (rules 94–100).", field=name)
-    await check_case(context, actor, sees, message.case_number or "")
     _check_person(context)
     return Asker(actor, sees, await check_question(context, message.date_of_death))
 
@@ -102,16 +100,6 @@ async def check_question(context: HandlerContext[Any], last_day: date | None = N
     return period
 
 
-async def reader_of(context: HandlerContext[Any], account_id: str, on_behalf_of: str | None) -> tuple[Actor, History]:
-    """Return the acting user, and what this user gets to see. A delegate sees the same as the supervisor."""
-    actor = await actor_of(context, account_id, on_behalf_of, field="requester")
-    supervisor = await accounts.get(context.tx, actor.acts_for) if actor.role.is_delegate else None
-    role = context.programme.roles.named(supervisor.role) if supervisor else actor.role
-    if role.history not in _NEEDED:
-        raise Refuse("no_queries", "This role may not ask for a patient's history (rule 101).", field="requester")
-    return actor, role.history
-
-
 async def are_own(tx: Transaction, account_id: str, records: Iterable[Row]) -> Iterator[bool]:
     """Return for each record whether its prescriber has the last name of this user.
 
@@ -120,16 +108,6 @@ async def are_own(tx: Transaction, account_id: str, records: Iterable[Row]) -> I
     form = await registrations.get(tx, account_id)
     assert form is not None, "each account has one"
     return (is_similar_name(form.applicant.last_name, read_original(row["original"])("PRE05")) for row in records)
-
-
-async def check_case(context: HandlerContext[Any], actor: Actor, sees: History, number: str) -> None:
-    """Return if this role needs no case, or has an open one of this number (rules 8, 24)."""
-    if "case_number" not in _NEEDED[sees]:
-        return
-    if not await has_full_access(context.tx, actor.account_id, actor.role):
-        raise Refuse("training_missing", "Full access is granted after the training (rule 8).")
-    if not await reviews.is_case_active(context.tx, number, actor.account_id, today=context.today):
-        raise Refuse("no_active_case", "No case of yours with this number is open (rule 24).", field="case_number")
 
 
 def _check_person(context: HandlerContext[HistoryRequested] | HandlerContext[HistoryCopyRequested]) -> None:

@@ -8,8 +8,6 @@ from collections.abc import Callable, Container, Sequence
 from datetime import date, datetime, timedelta
 from typing import Final
 
-from handlers.accounts.access import active_account
-from handlers.administrators import check_administrator
 from handlers.context import HandlerContext
 from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.people import identities_of, pharmacies_of, prescribers_of, reported_patient
@@ -33,7 +31,6 @@ _RECENT: Final = timedelta(days=90)
 async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     """Store that a user saw two persons in the report of one patient. Administrators see it in their digest."""
     message = context.message
-    await active_account(context, message.requester, field="requester")
     request = await requests.get(context.tx, message.request_id)
     if request is None or message.requester not in (request.requester_id, request.on_behalf_of):
         raise Refuse("request_unknown", "This user has no request of this id.", field="request_id")
@@ -53,7 +50,6 @@ async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> D
     """Return a page of proposals, with both persons of each. Only the asking program can open it (rule 117)."""
     message = context.message
     public_key(message.answer_key)
-    await check_administrator(context, message.administrator)
     found = await proposals.listed(context.tx, message.state, before=message.before or sys.maxsize, most=_PAGE)
     shown = [await describe(context.tx, one, context.policy, now=context.now) for one in found]
     return await answer(context, "", "complete", proposals=tuple(shown))

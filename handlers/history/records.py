@@ -84,7 +84,6 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     request = await requests.get(context.tx, message.request_id)
     if request is None or (message.requester not in (request.requester_id, request.on_behalf_of) and not role.is_admin):
         raise Refuse("request_unknown", "This user may not open a request of this id.", field="request_id")
-    await _check_may_still_see(context, request, role)
     outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)  # it may refuse
     released = await releases.patients(context.tx, request.request_id)
     await note_release(context, request, released, message.requester, role.name, message.reason)

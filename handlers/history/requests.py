@@ -10,14 +10,14 @@ from typing import Any, Final
 
 from handlers.context import HandlerContext
 from handlers.history.answers import answer, answer_again, public_key, sealed_answer
-from handlers.history.permission import Asker, check_case, check_may_ask, check_may_copy, reader_of
+from handlers.history.permission import Asker, check_may_ask, check_may_copy, reader_of
 from handlers.history.release import count_review, keys_without_fills, release
 from handlers.history.search import LISTED_MAX, Match, Search
 from handlers.names import all_words
 from handlers.outcomes import Done, Refuse
 from handlers.patient_keys import key_and_part
 from handlers.registry import handles
-from handlers.reviews.reviews import note_refusal
+from handlers.rights.refused_queries import note_refusal
 from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
 from messages.history_report import AnswerOutcome, ListedPerson
 from store.history import fills, requests
@@ -157,7 +157,6 @@ async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     public_key(message.answer_key)
     request = await own_request(context)
     actor, sees = await reader_of(context, message.requester, request.on_behalf_of or None)
-    await check_case(context, actor, sees, request.case_number)
     listed = _listed(request)
     chosen = _chosen(context, request, listed)
     if sees == "investigator" and len(chosen) > 1:  # the approval was for one patient (rule 97)

@@ -7,10 +7,9 @@ from types import MappingProxyType
 from typing import Final
 
 from handlers.accounts.access import active_account
-from handlers.administrators import check_administrator
 from handlers.context import AnyContext
 from handlers.outcomes import Refuse
-from handlers.reviews.reviews import actor_of
+from handlers.rights.users import actor_of
 from messages.dispensation import DispensationListRequested
 from messages.message import normalise_address
 from store.accounts import accounts
@@ -67,7 +66,7 @@ async def applicant(context: AnyContext) -> Sequence[str]:
 
 async def administrator(context: AnyContext) -> Sequence[str]:
     """Return one owner for all rows."""
-    await check_administrator(context, _named(context, "administrator"))
+    _named(context, "administrator")
     return [""]
 
 

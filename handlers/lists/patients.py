@@ -13,7 +13,7 @@ from handlers.lists.reading import newest_first, oldest_first, shown
 from handlers.names import repaired
 from handlers.reviews.persons import owned_by
 from handlers.reviews.projection import record_in
-from handlers.reviews.reviews import actor_of
+from handlers.rights.users import actor_of
 from messages.list import DueReview, ListedPatient, PostedAlert, RaisedAlert
 from store.contract import Row
 from store.history import fills

@@ -11,7 +11,7 @@ from handlers.accounts.suspensions import apply_credentials
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
-from handlers.registration.transitions import check_may_decide, check_ready, close, load_for_step, role_of, save
+from handlers.registration.transitions import check_ready, close, load_for_step, role_of, save
 from handlers.registry import handles
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged, ApprovalSupervisorDecided
 from store.accounts import accounts, credentials, delegates
@@ -49,7 +49,6 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
     """Accept a document, or e-mail the applicant what is wrong with it (rules 4, 14)."""
     message = context.message
     registration = await load_for_step(context, "document_judged")
-    await check_may_decide(context, registration, message.administrator)
     if not await documents.judge(context.tx, message, now=context.now):
         raise Refuse("document_unknown", "The registration has no document of this id.", field="document_id")
     await save(context, registration, has_new_request=message.verdict == "deficient")
@@ -65,7 +64,6 @@ async def decide_as_administrator(context: HandlerContext[ApprovalAdministratorD
     """Approve or reject a registration, or ask the applicant a question (rule 6)."""
     message = context.message
     registration = await load_for_step(context, message.decision)
-    await check_may_decide(context, registration, message.administrator)
     match message.decision:
         case "approve":
             return await _approve(context, registration)

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from handlers.administrators import check_administrator
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
-from handlers.registration.transitions import check_may_decide, load_for_step, role_of, save
+from handlers.registration.transitions import load_for_step, role_of, save
 from handlers.registry import handles
 from messages.approval import ApprovalAdminAuthorised, ApprovalAgencyListReceived, ApprovalTrainingCompleted
-from messages.message import normalise_address
 from store.accounts import accounts
 from store.registration import agencies, registrations
 
@@ -20,7 +18,6 @@ from store.registration import agencies, registrations
 async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived]) -> Done:
     """Replace the agency's list, and move on the registrations of the people on it (rule 8)."""
     message = context.message
-    await check_administrator(context, message.administrator)
     if message.sent_on > context.today:
         raise Refuse("in_the_future", "The list cannot have been sent yet.", field="sent_on")
     present = await agencies.listed_on(context.tx, message.agency)
@@ -44,7 +41,6 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
     """Store the training. If an account waited for it, e-mail its user that access is full now (rule 8)."""
     message, registration_id = context.message, context.message.registration_id
     registration = await load_for_step(context, "training_completed")
-    await check_may_decide(context, registration, message.administrator)
     if message.trained_on > context.today:
         raise Refuse("in_the_future", "The training cannot have been completed yet.", field="trained_on")
     if not await agencies.train(
@@ -62,15 +58,10 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
 @handles(ApprovalAdminAuthorised)
 async def authorise_admin(context: HandlerContext[ApprovalAdminAuthorised]) -> Done:
     """Store that the programme manager allows an applicant to become an administrator (rule 10)."""
-    address, manager = context.message.programme_manager, context.programme.programme_manager
+    address = context.message.programme_manager
     registration = await load_for_step(context, "admin_authorised")
     if not role_of(context, registration).authorised:
         raise Refuse("not_needed", "This role needs no authorisation (rule 10).", field="registration_id")
-    if manager is None or normalise_address(registration.email) == normalise_address(address):
-        await check_may_decide(context, registration, address, field="programme_manager")
-    elif normalise_address(manager) != normalise_address(address):
-        text = "Only the programme manager authorises an Admin (rule 10)."
-        raise Refuse("not_the_programme_manager", text, field="programme_manager")
     await save(context, replace(registration, authorised_at=context.now, authorised_by=address))
     context.publish("approval.admin_authorised", {"registration_id": registration.registration_id})
     return DONE

@@ -7,8 +7,6 @@ from typing import Any
 
 from pydantic import JsonValue
 
-from handlers.accounts.access import active_account
-from handlers.administrators import check_administrator
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patient_keys import key_and_part
@@ -37,7 +35,6 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     The answer has the number under which the merge can be undone.
     """
     message = context.message
-    await check_administrator(context, message.administrator)
     await patients.lock_decisions(context.tx)
     await _check_persons(context, {message.patient_id, *message.same_as})
     into = await patients.patient_of(context.tx, message.patient_id)
@@ -70,7 +67,6 @@ async def merge_undone(context: HandlerContext[PatientMergeUndone]) -> Done:
 async def split(context: HandlerContext[PatientSplit]) -> Done:
     """Take one patient out of a merge, with all ids that it had before (rule 119)."""
     message = context.message
-    await check_administrator(context, message.administrator)
     await patients.lock_decisions(context.tx)
     was = await patients.patient_of(context.tx, message.patient_id)
     if message.split_off == was or await patients.patient_of(context.tx, message.split_off) != was:
@@ -104,7 +100,6 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
 
 
 async def _proposal(context: HandlerContext[PatientMergeUndone] | HandlerContext[PatientMergeDeclined]) -> Proposal:
-    await check_administrator(context, context.message.administrator)
     await patients.lock_decisions(context.tx)
     proposal = await proposals.get(context.tx, context.message.proposal)
     if proposal is None:
@@ -153,7 +148,6 @@ async def _count_again(context: HandlerContext[Any], key: str) -> None:
 
 async def _check_not_merged(context: HandlerContext[Any], message: PatientToldApart | PatientRejoined) -> None:
     """Refuse a key with merged keys. They must be split off first."""
-    await check_administrator(context, message.administrator)
     await patients.lock_decisions(context.tx)
     merged_with = await patients.merged_keys(context.tx, message.patient_id)
     if not merged_with:
@@ -179,7 +173,6 @@ async def _check_persons(context: HandlerContext[PatientMerged], ids: Set[str]) 
 async def alert_posted(context: HandlerContext[PatientAlertPosted]) -> Done:
     """Store the alert with its author. Only the administrators see it, in their digest (rule 28)."""
     message = context.message
-    await active_account(context, message.author, field="author")
     patient = await named(context.tx, message.patient)
     is_new = await alerts.post(
         context.tx, message, patient_key=patient.key, part=patient.part, now=context.now, seq=context.seq
@@ -196,9 +189,7 @@ async def alert_withdrawn(context: HandlerContext[PatientAlertWithdrawn]) -> Don
     known = await alerts.get(context.tx, message.alert_id)
     if known is None:
         raise Refuse("alert_unknown", "No alert of this id was posted.", field="alert_id")
-    if message.administrator is not None:
-        await check_administrator(context, message.administrator)
-    elif message.author != known.author_id:
+    if message.administrator is None and message.author != known.author_id:
         raise Refuse(
             "not_the_author", "Only its author or an administrator withdraws an alert (rule 28).", field="author"
         )

@@ -72,6 +72,12 @@ async def get(tx: Transaction, case_id: str) -> Case | None:
     return None if row is None else read(Case, row)
 
 
+async def account_of(tx: Transaction, case_id: str) -> str | None:
+    """Return the account that a case is about. None if it names none, or if there is no such case."""
+    row = await tx.row("conduct.account", case_id=case_id)
+    return None if row is None else row["account_id"]
+
+
 async def store_step(tx: Transaction, after: Case, step: Step, *, outcome: Finding | None = None) -> Case:
     """Store a step of a case and the state after it. An outcome closes the case.
 

@@ -13,6 +13,9 @@ UPDATE conduct_cases SET reference = :reference WHERE no = :no
 -- name: one
 SELECT no, case_id, reference, what, state, revision, reported_at FROM conduct_cases WHERE case_id = :case_id
 
+-- name: account
+SELECT account_id FROM conduct_cases WHERE case_id = :case_id
+
 -- name: move
 -- The next step of a case. Changes 0 rows if another step was stored first. The first outcome stays.
 UPDATE conduct_cases SET state = :state, outcome = coalesce(outcome, :outcome), closed_at = coalesce(closed_at, :closed_at),

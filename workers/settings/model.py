@@ -114,6 +114,11 @@ class Settings(WebSettings):
     administrators: tuple[str, ...] = Field(
         ("administrators@example.org",), description="The e-mail addresses of the administrators."
     )
+    support_staff: tuple[str, ...] = Field(
+        (),
+        description="Addresses that may work on tickets besides the administrators (rule 73). "
+        "If empty, any address without an account may.",
+    )
     on_call: tuple[str, ...] = Field(
         (), description="Addresses for critical tickets at any hour (rule 74). If empty, the administrators."
     )

@@ -79,6 +79,7 @@ async def test_rule_22_only_administrators_can_keep_an_account(bench: Bench) -> 
 
 
 async def test_messages_wait_for_their_account(bench: Bench) -> None:
+    await bench.register("REG-9", email="pending@example.org")
     for message in (
         AccountProfileChanged(account_id="REG-9", job="Chief"),
         AccountEligibilityKept(account_id="REG-9", administrator="a@example.org"),

@@ -1,0 +1,82 @@
+"""The one check of rights. It enforces ``rights`` of the message's model before the handler runs."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from types import MappingProxyType
+from typing import Final
+
+from handlers.context import AnyContext
+from handlers.outcomes import Refuse
+from handlers.rights import patients, staff, subjects, users
+from handlers.rights.refused_queries import note_refusal
+from messages.errors import Misconfigured
+from messages.message import Message
+from messages.rights import Standing
+
+Check = Callable[[AnyContext, str, str], Awaitable[object]]
+"""Takes the acting person and the name of their field. It only reads, and raises ``Refuse`` or ``Defer``."""
+
+_CHECKS: Final[Mapping[Standing, Check | None]] = MappingProxyType({
+    "anyone": None,
+    "login": None,
+    "applicant": users.check_applicant,
+    "applicant_or_user": users.check_applicant_or_user,
+    "holder": users.check_holder,
+    "active_holder": users.check_active_holder,
+    "holder_by_address": users.check_holder_by_address,
+    "user": users.check_user,
+    "supervisor": users.check_supervisor,
+    "delegate": users.check_delegate,
+    "reviewer": patients.check_reviewer,
+    "investigator": patients.check_investigator,
+    "card_checker": patients.check_card_checker,
+    "record_reader": patients.check_record_reader,
+    "history_reader": patients.check_history_reader,
+    "request_reader": patients.check_request_reader,
+    "staff": staff.check_staff,
+    "administrator": staff.check_administrator,
+    "programme_manager": staff.check_programme_manager,
+})  # fmt: skip
+
+
+async def check_rights(context: AnyContext) -> None:
+    """Return if the acting person may send this message now.
+
+    Raises:
+        Refuse: the person may not, or the decision is about the person.
+        Defer: the account that the message needs does not exist yet.
+    """
+    message = context.message
+    rights, field = message.rights, message.acting
+    person = getattr(message, field) if field else None
+    if person is None:  # the sender acts itself, and `Publishers` has checked it
+        return
+    try:
+        if rights.never_own == "registration":  # an applicant is seldom an administrator, and gets the clearer reason
+            await subjects.check_registration(context, person, field)
+        if (check := _CHECKS[rights.standings[field]]) is not None:
+            await check(context, person, field)
+        if rights.never_own in subjects.OF_ADMINISTRATORS:
+            await subjects.OF_ADMINISTRATORS[rights.never_own](context, person, field)
+    except Refuse as refusal:
+        if not rights.is_query:
+            raise
+        raise await note_refusal(context, refusal, person, getattr(message, "on_behalf_of", None)) from None
+
+
+def check_declaration(model: type[Message]) -> None:
+    """Return if the model says who may send it.
+
+    Raises:
+        Misconfigured: ``rights`` is missing, or does not fit the model.
+    """
+    rights, where = model.rights, f"{model.__name__} in messages/{model.family}.py"
+    if rights is None:
+        raise Misconfigured(f"{where} does not say who may send it. Set `rights = allow(…)`.")
+    if rights.standings.keys() != model.acted_by.keys():
+        raise Misconfigured(f"`rights` and `acted_by` of {where} must name the same fields.")
+    if unknown := set(rights.standings.values()) - _CHECKS.keys():
+        raise Misconfigured(f"`rights` of {where} names an unknown standing: {', '.join(sorted(unknown))}.")
+    if rights.never_own is not None and f"{rights.never_own}_id" not in model.model_fields:
+        raise Misconfigured(f"`never_own` of {where} needs the field {rights.never_own}_id.")

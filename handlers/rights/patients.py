@@ -1,0 +1,85 @@
+"""Check who may ask about patients: the role, a delegate's link, and the case of law enforcement (rules 24, 94–101)."""
+
+from __future__ import annotations
+
+from handlers.context import AnyContext
+from handlers.outcomes import Refuse
+from handlers.rights.users import Actor, active_account, actor_of, has_full_access
+from handlers.roles import History
+from store.accounts import accounts
+from store.history import requests
+from store.reviews import reviews
+
+
+async def reader_of(context: AnyContext, account_id: str, on_behalf_of: str | None) -> tuple[Actor, History]:
+    """Return the acting user, and what this user gets to see. A delegate sees the same as the supervisor."""
+    actor = await actor_of(context, account_id, on_behalf_of, field="requester")
+    supervisor = await accounts.get(context.tx, actor.acts_for) if actor.role.is_delegate else None
+    role = context.programme.roles.named(supervisor.role) if supervisor else actor.role
+    if role.history in ("cards", "none"):
+        raise Refuse("no_queries", "This role may not ask for a patient's history (rule 101).", field="requester")
+    return actor, role.history
+
+
+async def check_case(context: AnyContext, actor: Actor, sees: History, number: str) -> None:
+    """Return if this role needs no case, or has an open one of this number (rules 8, 24)."""
+    if sees not in ("investigator", "examiner"):
+        return
+    await _check_training(context, actor)
+    if not await reviews.is_case_active(context.tx, number, actor.account_id, today=context.today):
+        raise Refuse("no_active_case", "No case of yours with this number is open (rule 24).", field="case_number")
+
+
+async def check_reviewer(context: AnyContext, account_id: str, field: str) -> Actor:
+    """Return a user who treats patients, or a delegate of one (rules 51, 56)."""
+    actor = await actor_of(context, account_id, context.message.on_behalf_of, field=field)
+    if actor.role.queries not in ("yes", "for_supervisor"):
+        raise Refuse("no_reviews", "This role reviews no patients.", field=field)
+    return actor
+
+
+async def check_investigator(context: AnyContext, account_id: str, field: str) -> None:
+    """Refuse a user whose role has no cases (rule 24)."""
+    if (await actor_of(context, account_id, None, field=field)).role.queries != "with_case":
+        raise Refuse("no_cases", "This role has no cases.", field=field)
+
+
+async def check_card_checker(context: AnyContext, account_id: str, field: str) -> None:
+    """Refuse a user who is not of the marijuana registry (rule 101)."""
+    account = await active_account(context, account_id, field=field)
+    if context.programme.roles.named(account.role).history != "cards":
+        raise Refuse("no_cards", "Only users of the marijuana registry check cards (rule 101).", field=field)
+
+
+async def check_record_reader(context: AnyContext, account_id: str, field: str) -> None:
+    """Refuse a user who may not see patients' records in a portal's own store (rule 24)."""
+    actor = await actor_of(context, account_id, context.message.on_behalf_of, field=field)
+    if actor.role.queries == "with_case":
+        await _check_training(context, actor)
+        number = context.message.case_number
+        if number is None or not await reviews.is_case_active(context.tx, number, account_id, today=context.today):
+            raise Refuse("no_active_case", "Law enforcement asks with an active case number of its own (rule 24).")
+    elif actor.role.queries not in ("yes", "for_supervisor"):
+        raise Refuse("no_queries", "This role may not ask for a patient's record.")
+
+
+async def check_history_reader(context: AnyContext, account_id: str, _: str) -> None:
+    """Refuse a user who may not get histories. The handler refuses a request without the case number that it needs."""
+    actor, sees = await reader_of(context, account_id, getattr(context.message, "on_behalf_of", None))
+    if number := getattr(context.message, "case_number", None):
+        await check_case(context, actor, sees, number)
+
+
+async def check_request_reader(context: AnyContext, account_id: str, field: str) -> None:
+    """Refuse a user who has lost the link or the case of an earlier request. The handler refuses those of others."""
+    await active_account(context, account_id, field=field)
+    request = await requests.get(context.tx, context.message.request_id)
+    if request is not None and account_id in (request.requester_id, request.on_behalf_of):
+        supervisor = request.on_behalf_of if account_id == request.requester_id else ""
+        actor, sees = await reader_of(context, account_id, supervisor or None)
+        await check_case(context, actor, sees, request.case_number)
+
+
+async def _check_training(context: AnyContext, actor: Actor) -> None:
+    if not await has_full_access(context.tx, actor.account_id, actor.role):
+        raise Refuse("training_missing", "Full access is granted after the training (rule 8).")

@@ -1,0 +1,40 @@
+"""Record refused queries for patients' records, and open a case if they are repeated (rules 24, 116)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+from handlers.conduct_cases import raise_case
+from handlers.context import HandlerContext
+from handlers.outcomes import Refuse
+from store.reviews import reviews
+
+_SUSPICIOUS = frozenset({"no_active_case", "no_queries", "number_of_another"})
+"""Refusals that may be more than a slip. If they are repeated, administrators look into them (rules 24, 25, 116)."""
+_CASE_REFUSALS, _CASE_DAYS = 3, 7
+
+
+async def note_refusal(
+    context: HandlerContext[Any], refusal: Refuse, requester: str, on_behalf_of: str | None
+) -> Refuse:
+    """Store a refused query without the patient. Every third suspicious one in seven days opens a case (rules 24, 116)."""
+    await reviews.note_refusal(
+        context.tx,
+        requester_id=requester,
+        on_behalf_of=on_behalf_of,
+        code=refusal.code,
+        now=context.now,
+        seq=context.seq,
+    )
+    if refusal.code in _SUSPICIOUS:
+        since = context.now - timedelta(days=_CASE_DAYS)
+        number = await reviews.refusals_of(context.tx, requester, _SUSPICIOUS, since=since)
+        if number % _CASE_REFUSALS == 0:
+            await raise_case(
+                context, "unauthorised_use", ground=refusal.code, about=requester,
+                text=f"The account {requester} was refused a patient's record {number} times in a week: {refusal.text}",
+                account_id=requester,
+            )  # fmt: skip
+    return replace(refusal, is_kept=True, result={"outcome": "disallowed"})

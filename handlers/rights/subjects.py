@@ -1,0 +1,65 @@
+"""Check whom a decision is about: nobody decides on their own account, registration, case or request (rules 6, 20, 97)."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from types import MappingProxyType
+from typing import Final
+
+from handlers.context import AnyContext, Context
+from handlers.outcomes import Refuse
+from handlers.rights.users import ACCOUNT_UNKNOWN
+from messages.message import normalise_address
+from messages.rights import Subject
+from store.accounts import accounts, addresses
+from store.help_desk import conduct
+from store.history import requests
+from store.registration import registrations
+
+
+async def own_accounts(context: Context, address: str) -> frozenset[str]:
+    """Return the ids of all accounts that have or had this address."""
+    return frozenset(one.account_id for one in await addresses.accounts_of(context.tx, address))
+
+
+async def check_registration(context: AnyContext, address: str, field: str) -> None:
+    """Refuse a decision on one's own registration (rule 6)."""
+    registration = await registrations.get(context.tx, context.message.registration_id)
+    if registration is None:
+        return
+    is_own = normalise_address(registration.email) == normalise_address(address)
+    if is_own or registration.registration_id in await own_accounts(context, address):
+        raise Refuse("own_registration", "Nobody decides on their own registration (rule 6).", field=field)
+
+
+async def _check_account(context: AnyContext, address: str, field: str) -> None:
+    """Refuse a decision on one's own account, or on one that nobody can have seen (rule 20).
+
+    Only an account that is applied for is worth waiting for. A mistyped id would hit whoever registers under it later.
+    """
+    account_id = context.message.account_id
+    if account_id in await own_accounts(context, address):
+        raise Refuse("own_account", "Nobody decides on their own account (rule 20).", field=field)
+    if await accounts.get(context.tx, account_id) is not None:
+        return
+    registration = await registrations.get(context.tx, account_id)
+    if registration is None or registration.state in ("rejected", "withdrawn", "expired"):
+        raise Refuse("account_unknown", "No account or pending registration has this id.", field="account_id")
+    raise ACCOUNT_UNKNOWN
+
+
+async def _check_case(context: AnyContext, address: str, field: str) -> None:
+    if await conduct.account_of(context.tx, context.message.case_id) in await own_accounts(context, address):
+        raise Refuse("own_case", "Nobody works on a case about themselves (rules 20, 25).", field=field)
+
+
+async def _check_request(context: AnyContext, address: str, field: str) -> None:
+    request = await requests.get(context.tx, context.message.request_id)
+    if request is not None and request.requester_id in await own_accounts(context, address):
+        raise Refuse("own_request", "Nobody decides on their own request (rule 97).", field=field)
+
+
+OF_ADMINISTRATORS: Final[Mapping[Subject, Callable[[AnyContext, str, str], Awaitable[None]]]] = MappingProxyType(
+    {"account": _check_account, "case": _check_case, "request": _check_request}
+)
+"""The checks that follow that of the standing, because their refusals tell what exists."""

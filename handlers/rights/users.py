@@ -1,0 +1,128 @@
+"""Check applicants and the users of accounts, and find for whom they act (rules 7, 20, 23)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from handlers.context import AnyContext
+from handlers.outcomes import Defer, Refuse
+from handlers.roles import Role
+from store.accounts import accounts, delegates
+from store.accounts.accounts import Account
+from store.contract import Transaction
+from store.registration import agencies
+
+ACCOUNT_UNKNOWN: Final = Defer("account_unknown", "No account of this id exists.")
+
+
+@dataclass(frozen=True, slots=True)
+class Actor:
+    """An active account, its role, and whom it acts for: itself, or the supervisor a delegate is linked to, since then."""
+
+    account_id: str
+    role: Role
+    acts_for: str
+    linked_since: datetime | None = None
+
+
+async def active_account(context: AnyContext, account_id: str, *, field: str) -> Account:
+    """Return the active account that a field of the message names.
+
+    Raises:
+        Refuse: there is none.
+    """
+    account = await accounts.get(context.tx, account_id)
+    if account is None or account.state != "active":
+        raise _not_active(field)
+    return account
+
+
+async def actor_of(context: AnyContext, account_id: str, on_behalf_of: str | None, *, field: str) -> Actor:
+    """Return who acts and for whom, or why they may not: a delegate acts for linked supervisors only (rules 7, 23)."""
+    account = await active_account(context, account_id, field=field)
+    role = context.programme.roles.named(account.role)
+    if not role.is_delegate:
+        if on_behalf_of not in (None, account_id):
+            raise Refuse("not_a_delegate", "Only a delegate acts for another.", field="on_behalf_of")
+        return Actor(account_id, role, account_id)
+    if on_behalf_of is None:
+        raise Refuse("supervisor_missing", "A delegate says for which supervisor it acts.", field="on_behalf_of")
+    since = await delegates.linked_since(context.tx, account_id, on_behalf_of)
+    if since is None:
+        raise Refuse("not_linked", "The delegate may not act for this supervisor (rules 7, 23).", field="on_behalf_of")
+    return Actor(account_id, role, on_behalf_of, since)
+
+
+async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:
+    """Return whether an account may do all that its role allows. Law enforcement needs a training first (rules 8, 9)."""
+    return not role.training or await agencies.is_trained(tx, account_id)
+
+
+async def check_applicant(context: AnyContext, registration_id: str, field: str) -> None:
+    """Refuse an applicant whose account has lost its access. The registration's state decides the rest."""
+    if await _has_lost_access(context, registration_id):
+        raise Refuse("not_pending", "The registration is approved already.", field=field)
+
+
+async def check_applicant_or_user(context: AnyContext, registration_id: str, field: str) -> None:
+    """Refuse an applicant whose account has lost its access, because the two have the same id."""
+    if await _has_lost_access(context, registration_id):
+        raise _not_active(field)
+
+
+async def check_holder(context: AnyContext, account_id: str, field: str) -> Account:
+    """Return an active or suspended account. Wait for one that does not exist yet."""
+    account = await accounts.get_for_update(context.tx, account_id)
+    if account is None:
+        raise ACCOUNT_UNKNOWN
+    if account.state not in ("active", "suspended"):
+        raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field=field)
+    return account
+
+
+async def check_active_holder(context: AnyContext, account_id: str, field: str) -> None:
+    """Refuse an account that is not active. Wait for one that does not exist yet."""
+    if (await check_holder(context, account_id, field)).state != "active":
+        raise _not_active(field)
+
+
+async def check_holder_by_address(context: AnyContext, address: str, field: str) -> None:
+    """Refuse an address without an active or suspended account."""
+    if await accounts.by_address(context.tx, address) is None:
+        raise Refuse("account_unknown", "No open account has this address.", field=field)
+
+
+async def check_user(context: AnyContext, account_id: str, field: str) -> None:
+    """Refuse an account that is not active."""
+    await active_account(context, account_id, field=field)
+
+
+async def check_supervisor(context: AnyContext, address: str, field: str) -> Account:
+    """Return the account of a supervisor. Refuse an address that has no account, or a role without delegates (rule 7)."""
+    account = await accounts.by_address(context.tx, address)
+    if account is None or account.state != "active":
+        raise Refuse("supervisor_unknown", "No active account has this address (rule 7).", field=field)
+    if not context.programme.roles.named(account.role).delegates:
+        raise Refuse("not_a_supervisor", "The role of this account has no delegates (rule 7).", field=field)
+    return account
+
+
+async def check_delegate(context: AnyContext, address: str, field: str) -> Account:
+    """Return the account of a delegate. Refuse an address that has no account, or another role (rules 7, 23)."""
+    account = await accounts.by_address(context.tx, address)
+    if account is None or account.state != "active":
+        raise Refuse("delegate_unknown", "No active account has this address (rule 23).", field=field)
+    if not context.programme.roles.named(account.role).is_delegate:
+        raise Refuse("not_a_delegate", "The role of this account does not act for others (rule 7).", field=field)
+    return account
+
+
+async def _has_lost_access(context: AnyContext, account_id: str) -> bool:
+    account = await accounts.get(context.tx, account_id)
+    return account is not None and account.state != "active"
+
+
+def _not_active(field: str) -> Refuse:
+    return Refuse("account_not_active", f"The {field} has no active account.", field=field)

@@ -1,0 +1,34 @@
+"""Find the accounts that belong to an e-mail address, also closed ones and those that have another address now."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from messages.message import normalise_address
+from store.accounts.accounts import State
+from store.contract import Transaction
+
+
+@dataclass(frozen=True, slots=True)
+class KnownAccount:
+    """An account that has or had an address. ``is_present``: it is the one open account that has it now (rule 2)."""
+
+    account_id: str
+    role: str
+    state: State
+    is_present: bool
+
+
+async def accounts_of(tx: Transaction, address: str) -> Sequence[KnownAccount]:
+    """Return the accounts that have this address or had it, the newest first."""
+    key = normalise_address(address)
+    return [
+        KnownAccount(
+            row["account_id"],
+            row["role"],
+            row["state"],
+            is_present=row["email_key"] == key and row["state"] in ("active", "suspended"),
+        )
+        for row in await tx.rows("addresses.accounts", email_key=key)
+    ]

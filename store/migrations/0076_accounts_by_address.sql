@@ -1,0 +1,2 @@
+-- Rule 20: A closed account wins over a setting that names its address, so it must be found by that address.
+CREATE INDEX accounts_by_any_email ON accounts (email_key);
