@@ -22,6 +22,7 @@ from messages.message import kinds
 from messages.problems import problems
 from messages.samples import sample_of
 from notifier.catalogue import catalogue
+from notifier.pages import PAGES, SECRET_PAGES
 from workers.cli.commands import COMMANDS, EXITS
 from workers.settings.descriptions import fields, shown
 from workers.specifications import asyncapi, openapi
@@ -160,6 +161,21 @@ def _emails() -> str:
     )
 
 
+def _pages() -> str:
+    linked = {one.name: _linked_pages(one.name, str(one.sample.get("link"))) for one in catalogue()}
+    rows = []
+    for name, path in PAGES.items():
+        address = f"`{path}#secret`, for `{SECRET_PAGES[name]}`" if name in SECRET_PAGES else f"`{path}`"
+        rows.append((f"`{name}`", address, ", ".join(f"`{one}`" for one, pages in linked.items() if name in pages)))
+    return _table(["page", "address", "linked from"], rows)
+
+
+def _linked_pages(notice: str, sample_link: str) -> set[str]:
+    text = (ROOT / "notifier/templates" / notice.replace(".", "/") / "body.txt").read_text("utf-8")
+    named = {name for call in re.findall(r"\bpage\(([^)]*)", text) for name in re.findall(r'"(\w+)"', call)}
+    return named | {name for name in SECRET_PAGES if sample_link.startswith(PAGES[name].removesuffix("{id}"))}
+
+
 def _refusals() -> str:
     return _table(
         ["code", "why", "what to do"], [(f"`{one.code}`", one.cause, one.remedy) for one in problems().values()]
@@ -184,6 +200,7 @@ TABLES: dict[str, Callable[[], str]] = {
     "needs": _needs,
     "sweeps": _sweeps,
     "emails": _emails,
+    "pages": _pages,
     "refusals": _refusals,
 }
 

@@ -30,11 +30,23 @@ PAGES: Mapping[str, str] = MappingProxyType({
     "admin_conduct": "/admin/conduct/{reference}",
     "admin_today": "/admin/today",
     "to_do": "/to-do",
+    "verify": "/verify/{id}",
+    "reset": "/reset/{id}",
+    "confirm_address": "/confirm-address/{id}",
+    "enter": "/enter/{id}",
     "renew_csp": "https://www.elicense.ct.gov/",
     "renew_license": "https://www.elicense.ct.gov/",
     "renew_dea": "https://www.deadiversion.usdoj.gov/",
 })  # fmt: skip
 """The path of each page on the portal, or its whole address. The setting ``PMP_PORTAL_PAGES`` changes them."""
+
+SECRET_PAGES: Mapping[str, str] = MappingProxyType({
+    "verify": "registration.email_verified",
+    "reset": "account.password_reset",
+    "confirm_address": "account.email_change_confirmed",
+    "enter": "session.link_opened",
+})  # fmt: skip
+"""The pages whose links end in ``#`` and a secret, each with the kind that takes the id and the secret."""
 
 _ADDRESS = re.compile(r"(?:/(?!/)|https://)[\x21-\x7e]*")
 _ID = re.compile(r"\{(\w*)\}")
@@ -51,6 +63,8 @@ def pages(portal_url: str, own: Mapping[str, str]) -> Callable[..., str]:
             raise Misconfigured(f"portal_pages: there is no page {name[:60]!r}; the pages are {', '.join(PAGES)}")
         if not _ADDRESS.fullmatch(address) or set(_ID.findall(address)) - set(_ID.findall(PAGES[name])):
             raise Misconfigured(f"portal_pages: {name} must be a path like {PAGES[name]}, or an https address")
+        if name in SECRET_PAGES and ("{id}" not in address or "#" in address):
+            raise Misconfigured(f"portal_pages: {name} needs {{id}} and must have no #, because the secret follows it")
     addresses = {**PAGES, **own}
 
     def page(name: str, **ids: str) -> str:
@@ -58,3 +72,13 @@ def pages(portal_url: str, own: Mapping[str, str]) -> Callable[..., str]:
         return portal_url.rstrip("/") + address if address.startswith("/") else address
 
     return page
+
+
+def moved(link: str, portal_url: str, own: Mapping[str, str]) -> str:
+    """Return a link with a secret as the site's own page has it. Handlers and the outbox know only the default paths."""
+    for name in SECRET_PAGES.keys() & own.keys():
+        beginning = portal_url.rstrip("/") + PAGES[name].removesuffix("{id}")
+        if link.startswith(beginning):
+            link_id, mark, secret = link.removeprefix(beginning).partition("#")
+            return pages(portal_url, own)(name, id=link_id) + mark + secret
+    return link

@@ -20,7 +20,7 @@ from notifier.compose import Composer
 from notifier.earlier_facts import in_present_form
 from notifier.facts import check_facts, one_line, tables_of, without_optional
 from notifier.mime import Attachment, body, named_mailbox, shortened, unstructured, wrapped
-from notifier.pages import pages
+from notifier.pages import moved, pages
 
 _BLANK_LINES = re.compile(r"\n\s*\n+")
 _BUTTON = re.compile(r"^https?://\S+$", re.MULTILINE)
@@ -148,7 +148,7 @@ class Renderer:
         template = self.template(notice.name)
         recipient = mailbox(notice.recipient)
         notice = _in_present_form(notice)
-        facts = check_facts(template.facts, notice.facts, portal_url=self._sender.portal_url)
+        facts = self._facts(template, notice)
         subject = shortened(self._composer.subject(template, facts))
         frame = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
         text = wrapped(self._composer.text(template, facts, **frame))
@@ -164,6 +164,12 @@ class Renderer:
         )
         return Mail(self._from, recipient, message_id, subject, content.encode())
 
+    def _facts(self, template: Template, notice: Notice) -> dict[str, object]:
+        sender = self._sender
+        facts = check_facts(template.facts, notice.facts, portal_url=sender.portal_url)
+        links = {fact.name for fact in template.facts if fact.shape == "link" and facts[fact.name]}
+        return facts | {name: moved(str(facts[name]), sender.portal_url, sender.portal_pages) for name in links}
+
     def _listed(self, notices: Sequence[Notice]) -> Notice:
         """Return the notice that lists these. Its other facts come from the last one."""
         last = notices[-1]
@@ -178,7 +184,7 @@ class Renderer:
     def _row(self, notice: Notice) -> dict[str, object]:
         """Return the facts of a notice, its subject, its first paragraph after the greeting, and the link of its button."""
         template = self.template(notice.name)
-        facts = check_facts(template.facts, notice.facts, portal_url=self._sender.portal_url)
+        facts = self._facts(template, notice)
         text = self._composer.text(template, facts, disclaimer="", subject="").strip()
         opening = next(part for part in text.split("\n\n") if not part.startswith("Hello "))
         button = _BUTTON.search(text)

@@ -17,6 +17,7 @@ from messages.history_report import HistoryAnswer
 from messages.list import ListPage
 from messages.message import Message, class_prefix, kinds
 from messages.results import SealedResult
+from notifier.pages import PAGES, SECRET_PAGES
 from workers.broker.topology import EVENTS, INBOUND
 
 Document = dict[str, Any]
@@ -44,6 +45,7 @@ def openapi() -> Document:
     return {
         "openapi": "3.1.0",
         "info": {"title": "PMP Workers", "version": version("pmp"), "description": _ABOUT},
+        "x-portal-pages": _portal_pages(),
         "security": [{"broker_user": []}],
         "paths": {f"/messages/{kind}": {"post": _operation(model)} for kind, model in kinds().items()}
         | {"/answers/{key}": {"get": _answer_operation()}},
@@ -54,6 +56,12 @@ def openapi() -> Document:
             "schemas": _schemas(plain_secrets=True) | {"Problem": _PROBLEM} | _typed_problems(),
         },
     }
+
+
+def _portal_pages() -> Document:
+    """Describe the pages that e-mails link to. A portal must serve those with a path."""
+    secrets = {name: {"secret_in_fragment_for": kind} for name, kind in SECRET_PAGES.items()}
+    return {name: {"address": address, **secrets.get(name, {})} for name, address in PAGES.items()}
 
 
 def _responses() -> Document:

@@ -1,0 +1,18 @@
+"""No e-mail needs sideways scrolling at 320 px (WCAG 1.4.10)."""
+
+from __future__ import annotations
+
+from notifier.catalogue import catalogue
+from notifier.render import preview_of
+from tests.helpers.console import browser
+from tests.helpers.people import example_renderer
+
+
+async def test_every_notice_fits_320_pixels():
+    renderer, widths = example_renderer(), {}
+    async with browser() as chromium:
+        page = await chromium.new_page(viewport={"width": 320, "height": 640})
+        for template in catalogue():
+            await page.set_content(preview_of(renderer.preview(template.name)).html)
+            widths[template.name] = await page.evaluate("document.documentElement.scrollWidth")
+    assert {name: width for name, width in widths.items() if width > 320} == {}
