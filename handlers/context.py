@@ -15,6 +15,7 @@ from handlers.publishers import Publishers
 from handlers.roles import Roles, standard_roles
 from handlers.secrets import Vault
 from messages.envelope import Envelope
+from messages.lists.programme import Office
 from messages.message import Message
 from store.contract import Transaction
 from store.messaging.outbox import OutgoingMessage
@@ -56,6 +57,8 @@ class Programme:
     """The name and phone number that pharmacies can call."""
     support_staff: tuple[str, ...] = ()
     """Who works on tickets besides the administrators (rule 73). If empty, any address without an account may."""
+    office: Office | None = None
+    """The name and contact that portals show."""
 
 
 @dataclass(slots=True, kw_only=True)

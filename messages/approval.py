@@ -20,6 +20,7 @@ from messages.message import (
     person,
     publishes,
 )
+from messages.registration import Sha256
 from messages.results import StoredAgencyList
 from messages.rights import allow
 
@@ -73,9 +74,13 @@ class ApprovalDocumentJudged(FromAdministrator):
 
 
 class ApprovalAdministratorDecided(FromAdministrator):
-    """An administrator approves or rejects a registration, or asks a question (rule 6)."""
+    """An administrator approves or rejects a registration, or asks a question (rule 6).
 
-    refusals = codes("not_ready")
+    ``form_version`` is that of the form which the administrator read. If it has changed since, an approval is refused.
+    ``numbers_confirmed`` says that an NPI or DEA number of a closed account under another name is this applicant's (rule 3).
+    """
+
+    refusals = codes("form_changed", "not_ready", "number_in_use", "numbers_not_confirmed")
     events = publishes(
         "account.approved", "account.suspended", "registration.information_wanted", "registration.rejected"
     )
@@ -83,6 +88,8 @@ class ApprovalAdministratorDecided(FromAdministrator):
     decision: Literal["approve", "reject", "want_information"]
     reason: Prose | None = None
     question: Prose | None = None
+    form_version: Sha256 | None = None
+    numbers_confirmed: bool | None = None
 
     @model_validator(mode="after")
     def _says_why_or_what(self) -> ApprovalAdministratorDecided:

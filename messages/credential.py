@@ -26,7 +26,7 @@ class CredentialChanged(Message):
 
     builds_on = "account_id"
     rights = allow()
-    refusals = codes("account_unknown", "not_a_dea_number", "number_unknown", "superseded")
+    refusals = codes("account_unknown", "not_a_dea_number", "number_in_use", "number_unknown", "superseded")
     events = publishes("account.reinstated", "account.suspended", "credential.changed")
     returns = AppliedCredential
 

@@ -8,6 +8,8 @@ from pydantic import Field, JsonValue, StringConstraints, model_validator
 
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
+from messages.lists.programme import ListedProgramme
+from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
 from messages.message import Day, Email, Line, Message, Moment, Reference, ShortLine, codes, person
 from messages.registration import Applicant
@@ -23,6 +25,7 @@ ListName = Literal[
     "open_tickets",
     "own_alerts",
     "posted_alerts",
+    "programme",
     "registration",
     "registrations",
     "reviews_due",
@@ -206,6 +209,7 @@ class ListedDocument(Shown):
     state: str
     lacks: tuple[str, ...]
     received_at: Moment
+    added_by: str | None = None
 
 
 class Question(Shown):
@@ -225,7 +229,8 @@ class AskedSupervisor(LinkedPerson):
 class ListedRegistration(Shown):
     """A registration with its form. ``missing`` says what it needs before the approval.
 
-    ``expires_on`` is there while the applicant must act (rule 12).
+    ``expires_on`` is there while the applicant must act (rule 12). ``trained`` is there if the role needs a training.
+    Only administrators get ``decided_by``, a document's ``added_by`` and, until the decision, ``warnings``.
     """
 
     registration_id: str
@@ -240,6 +245,13 @@ class ListedRegistration(Shown):
     supervisors: tuple[AskedSupervisor, ...]
     questions: tuple[Question, ...]
     missing: tuple[str, ...]
+    needs: tuple[Need, ...] = ()
+    form_version: str | None = None
+    submitted_at: Moment | None = None
+    verified_at: Moment | None = None
+    trained: bool | None = None
+    decided_by: str | None = None
+    warnings: tuple[FormWarning, ...] | None = None
 
 
 class Submission(Shown):
@@ -284,6 +296,7 @@ Item = (
     | DelegateLink
     | DueReview
     | EndedLink
+    | ListedProgramme
     | ListedRegistration
     | ListedTerms
     | ListedTicket

@@ -88,6 +88,26 @@ class FromApplicant(Message):
     registration_id: Reference
 
 
+class RegistrationFormChecked(Message):
+    """A portal asks whether a form would be accepted, before it asks for password and consent. Nothing is stored (rule 3)."""
+
+    about = ""
+    acted_by = person(email="applicants")
+    refusals = codes(
+        "address_in_use", "form_incomplete", "form_invalid", "no_supervisors", "not_a_supervisor", "number_in_use",
+        "role_unknown", "supervisor_missing", "supervisor_unknown",
+    )  # fmt: skip
+    sample = (
+        '{"email": "robin@example.org", "role": "Admin", "applicant": {"first_name": "Robin", "last_name": "Example", '
+        '"phone": "860-555-0123", "employer_name": "Example Office"}}'
+    )
+
+    email: Email
+    role: ShortLine
+    applicant: Form
+    supervisors: Supervisors = ()
+
+
 class RegistrationSubmitted(Message):
     """Someone applies for access (rule 1).
 
@@ -100,7 +120,7 @@ class RegistrationSubmitted(Message):
     refusals = codes(
         "address_in_use", "form_incomplete", "no_supervisors", "not_a_supervisor", "password_not_readable",
         "password_too_common", "password_too_weak", "registration_exists", "role_unknown", "supervisor_missing",
-        "supervisor_unknown",
+        "supervisor_unknown", "form_invalid", "in_the_future", "number_in_use", "terms_not_published",
     )  # fmt: skip
     events = publishes("registration.received")
 
@@ -144,9 +164,20 @@ class RegistrationDocumentReceived(FromApplicant):
 
 
 class RegistrationInformationSupplied(FromApplicant):
-    """An applicant answers a question, corrects the form or names supervisors (rules 6 and 7)."""
+    """An applicant answers a question, corrects the form or names supervisors (rules 6 and 7).
 
-    refusals = codes("form_incomplete", "no_supervisors", "not_a_supervisor", "nothing_wanted", "supervisor_unknown")
+    A form may be corrected at any time before the decision. ``applicant`` replaces the whole form.
+    """
+
+    refusals = codes(
+        "form_incomplete",
+        "form_invalid",
+        "no_supervisors",
+        "not_a_supervisor",
+        "nothing_wanted",
+        "number_in_use",
+        "supervisor_unknown",
+    )
     events = publishes("registration.information_supplied")
 
     answer: Prose | None = None

@@ -93,6 +93,8 @@ class Sender:
     message_id_domain: str | None = None
     portal_pages: Mapping[str, str] = field(default_factory=dict)
     """Pages whose addresses differ from ``notifier.pages.PAGES``."""
+    contact_fax: str = ""
+    identity_form_url: str = ""
 
     def __post_init__(self) -> None:
         for name in ("from_address", "contact_email", "reply_to"):
@@ -102,7 +104,15 @@ class Sender:
                     raise Misconfigured(f"sender.{name} must be an ASCII address")
             except RecipientRefused as error:
                 raise Misconfigured(f"sender.{name}: {error.text}") from None
-        for name in ("from_name", "contact_name", "contact_phone", "programme_name", "programme_short", "disclaimer"):
+        for name in (
+            "from_name",
+            "contact_name",
+            "contact_phone",
+            "contact_fax",
+            "programme_name",
+            "programme_short",
+            "disclaimer",
+        ):
             if one_line(getattr(self, name)) != getattr(self, name):
                 raise Misconfigured(f"sender.{name} must be one line without control characters")
         for name in ("list_id_domain", "message_id_domain", "language"):

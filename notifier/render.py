@@ -26,6 +26,7 @@ _BLANK_LINES = re.compile(r"\n\s*\n+")
 _BUTTON = re.compile(r"^https?://\S+$", re.MULTILINE)
 _FOR_TEMPLATES = (
     "contact_name", "contact_email", "contact_phone", "programme_name", "programme_short", "language", "portal_url",
+    "contact_fax", "identity_form_url",
 )  # fmt: skip
 
 

@@ -16,6 +16,7 @@ from handlers.publishers import Publishers
 from handlers.roles import load_roles
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
+from messages.lists.programme import Office
 from notifier.address import WARRANTY, Sender
 from store.contract import Store, is_postgres
 from store.operations.audit import Operator
@@ -84,6 +85,15 @@ def programme_of(settings: Settings) -> Programme:
         operators_on_call=settings.operators_on_call,
         programme_manager=settings.programme_manager or None,
         contact=f"the {settings.programme_name} at {settings.contact_phone}",
+        office=Office(
+            programme_name=settings.programme_name,
+            programme_short=settings.programme_short,
+            name=settings.contact_name,
+            email=settings.contact_email,
+            phone=settings.contact_phone,
+            fax=settings.contact_fax or None,
+            identity_form_url=settings.identity_form_url or None,
+        ),
     )
 
 
@@ -111,6 +121,8 @@ def renderer_of(settings: Settings) -> Renderer:
         list_id_domain=settings.mail_domain or None,
         message_id_domain=settings.mail_domain or None,
         portal_pages=settings.portal_pages,
+        contact_fax=settings.contact_fax,
+        identity_form_url=settings.identity_form_url,
     )
     return Renderer(sender, overrides=settings.template_folder)
 

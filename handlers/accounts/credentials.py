@@ -7,6 +7,7 @@ from datetime import date, datetime
 from pydantic import JsonValue
 
 from handlers.accounts.access import ACCOUNT_UNKNOWN
+from handlers.accounts.numbers import check_unused
 from handlers.accounts.states import lapses_on
 from handlers.accounts.suspensions import apply_credentials
 from handlers.context import AnyContext, HandlerContext
@@ -25,6 +26,10 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     if message.account_id is not None and await accounts.get_for_update(context.tx, message.account_id) is None:
         raise ACCOUNT_UNKNOWN
     number = await _number(context)
+    if message.account_id is not None and message.credential == "dea":
+        held = await credentials.number_of(context.tx, message.account_id, "dea")
+        if held != credentials.normalise_number(number):
+            await check_unused(context.tx, message.account_id, [number], field="number")
     as_of = min(message.as_of or context.now, context.now)
     ends_on = lapses_on(message.status, message.expires_on, context.policy.local_date(as_of))
     status = CredentialStatus(message.credential, number, message.status, ends_on, as_of)

@@ -12,15 +12,16 @@ from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.links import hash_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
+from handlers.registration.form import accepted_form, check_consent
 from handlers.registration.states import Facts, state_of
 from handlers.registration.transitions import close, load_for_step, role_of, save
 from handlers.registry import handles
 from handlers.roles import Role
-from messages.errors import FieldFault
 from messages.registration import (
     Applicant,
     RegistrationDocumentReceived,
     RegistrationEmailVerified,
+    RegistrationFormChecked,
     RegistrationInformationSupplied,
     RegistrationSubmitted,
     RegistrationVerificationRequested,
@@ -42,25 +43,13 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     message, registration_id = context.message, context.message.registration_id
     if await registrations.get(context.tx, registration_id) is not None:
         raise Refuse("registration_exists", "A registration of this id exists already.", field="registration_id")
-    if await registrations.address_in_use(context.tx, message.email):
-        raise Refuse(
-            "address_in_use",
-            "The address is linked to a pending registration or an active account (rule 2).",
-            field="email",
-        )
-    role = context.programme.roles.find(message.role)
-    if role is None:
-        names = ", ".join(sorted(one.name for one in context.programme.roles))
-        raise Refuse("role_unknown", f"There is no such role (rule 3). The roles are: {names}.", field="role")
-    _check_form(message.applicant, role)
-    if role.supervisor and not message.supervisors:
-        raise Refuse("supervisor_missing", "This role names at least one supervisor (rule 7).", field="supervisors")
-    _check_supervisors(message.supervisors, role)
+    role, form = await _check_application(context, message)
+    await check_consent(context, message.consent)
     supervisors = await supervisors_of(context, message.supervisors)
     link = new_link(context.programme.vault, "/verify", registration_id)
     await registrations.insert(
         context.tx,
-        message,
+        message.model_copy(update={"applicant": form}),
         role=role.name,
         state=state_of(Facts(), role),
         password_hash=context.prepared,
@@ -76,10 +65,32 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     return Done(brings=(f"registration_id:{registration_id}",))
 
 
-def _check_form(applicant: Applicant, role: Role) -> None:
-    if missing := [f"applicant.{name}" for name in role.missing(applicant)]:
-        faults = tuple(FieldFault(field, "missing", "is required for this role (rule 3)") for field in missing)
-        raise Refuse("form_incomplete", "The form lacks required fields (rule 3).", field=missing[0], faults=faults)
+@handles(RegistrationFormChecked, only_reads=True)
+async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
+    """Refuse a form as its submission would be refused (rules 2, 3, 7)."""
+    await _check_application(context, context.message)
+    await supervisors_of(context, context.message.supervisors)
+    return DONE
+
+
+async def _check_application(
+    context: AnyContext, message: RegistrationSubmitted | RegistrationFormChecked
+) -> tuple[Role, Applicant]:
+    if await registrations.address_in_use(context.tx, message.email):
+        raise Refuse(
+            "address_in_use",
+            "The address is linked to a pending registration or an active account (rule 2).",
+            field="email",
+        )
+    role = context.programme.roles.find(message.role)
+    if role is None:
+        names = ", ".join(sorted(one.name for one in context.programme.roles))
+        raise Refuse("role_unknown", f"There is no such role (rule 3). The roles are: {names}.", field="role")
+    form = await accepted_form(context, message.applicant, role)
+    if role.supervisor and not message.supervisors:
+        raise Refuse("supervisor_missing", "This role names at least one supervisor (rule 7).", field="supervisors")
+    _check_supervisors(message.supervisors, role)
+    return role, form
 
 
 def _check_supervisors(supervisors: Collection[str], role: Role) -> None:
@@ -143,22 +154,30 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
 async def store_information(context: HandlerContext[RegistrationInformationSupplied]) -> Done:
     """Store an answer, a corrected form or more supervisors (rules 6, 7)."""
     message = context.message
-    is_answer = message.answer is not None or message.applicant is not None
-    registration = await load_for_step(context, "answered" if is_answer else "supervisors_named")
-    role = role_of(context, registration)
+    step = "answered" if message.answer else "form_corrected" if message.applicant else "supervisors_named"
+    registration = await load_for_step(context, step)
+    role, form = role_of(context, registration), registration.applicant
     if message.applicant is not None:
-        _check_form(message.applicant, role)
+        form = await accepted_form(context, message.applicant, role)
     _check_supervisors(message.supervisors, role)
     supervisors = await supervisors_of(context, message.supervisors)
-    if is_answer:
+    was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
+    if not was_asked and _identity(form) != _identity(registration.applicant):
+        await documents.judge_again(context.tx, registration.registration_id)
+    if step != "supervisors_named":
         await registrations.answer(context.tx, registration.registration_id, message.answer, now=context.now)
     links = await delegates.links(context.tx, registration.registration_id)
     for supervisor in supervisors:
         await delegates.ask(context.tx, registration.registration_id, supervisor.account_id, now=context.now)
-    saved = await save(context, replace(registration, applicant=message.applicant or registration.applicant))
+    saved = await save(context, replace(registration, applicant=form))
     await _ask_supervisors(context, saved, already_asked={link.supervisor_id for link in links if link.is_open})
     context.publish("registration.information_supplied", {"registration_id": registration.registration_id})
     return DONE
+
+
+def _identity(form: Applicant) -> tuple[object, ...]:
+    """Return the values that the identity documents prove (rule 4)."""
+    return form.first_name, form.last_name, form.date_of_birth
 
 
 @handles(RegistrationWithdrawn)

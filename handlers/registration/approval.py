@@ -11,10 +11,11 @@ from handlers.accounts.suspensions import apply_credentials
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
+from handlers.registration.form import check_numbers, version_of
 from handlers.registration.transitions import check_ready, close, load_for_step, role_of, save
 from handlers.registry import handles
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged, ApprovalSupervisorDecided
-from store.accounts import accounts, credentials, delegates
+from store.accounts import accounts, credentials, delegates, numbers
 from store.registration import documents, registrations
 from store.registration.registrations import Registration
 
@@ -75,7 +76,13 @@ async def decide_as_administrator(context: HandlerContext[ApprovalAdministratorD
 
 async def _approve(context: HandlerContext[ApprovalAdministratorDecided], registration: Registration) -> Done:
     account_id, today = registration.registration_id, context.today
+    message = context.message
+    if message.form_version not in (None, version_of(registration.applicant)):
+        raise Refuse("form_changed", "The applicant has corrected the form since you read it.", field="form_version")
     await check_ready(context, registration)
+    await check_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
+    if message.numbers_confirmed:
+        await numbers.confirm(context.tx, account_id, by=message.administrator)
     await close(context, registration, "approved", by=context.message.administrator, reason=context.message.reason)
     await accounts.open_account(
         context.tx, registration, set_on=today, expires_on=expires_on(today, context.policy), now=context.now

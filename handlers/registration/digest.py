@@ -6,8 +6,9 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
 from handlers.dates import day_text
-from handlers.digest import DigestContext, Rows, digest_section, rows_of
+from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
 from handlers.registration.states import Lateness, lateness
+from store.accounts import numbers
 from store.registration import agencies, registrations
 from store.registration.registrations import WaitingRegistration
 
@@ -50,3 +51,15 @@ async def delisted_accounts(context: DigestContext) -> Rows:
         agencies.delisted_accounts(context.tx),
         lambda one: f"{one.account_id}, {one.agency}, not on the list of {day_text(one.dropped_on)}",
     )
+
+
+@digest_section(
+    31,
+    "Accounts that share an NPI or DEA number",
+    "Check whose number it is, and close the other account. Until then, health record systems cannot ask with this number.",
+)
+async def shared_numbers(context: DigestContext) -> Rows:
+    """Return the accounts that got one number before new forms were compared (rules 3, 102)."""
+    groups = [await numbers.rivals(context.tx, number) for number in await numbers.repeated(context.tx)]
+    rows = (" and ".join(f"{one.registration_id} ({one.state})" for one in group) for group in groups if group)
+    return first_rows(list(dict.fromkeys(rows)))

@@ -38,6 +38,7 @@ email_verified            +        v         v        v        v           v    
 verification_requested    +        v         v        v        v           v            v         x        x         x        x
 document_received         +        +         +        +        +           +            +         x        x         x        x
 supervisors_named         +        +         +        +        +           +            +         x        x         x        x
+form_corrected            +        +         +        +        +           +            +         x        x         x        x
 answered                  ?        ?         ?        ?        ?           ?            +         x        x         x        x
 withdrawn                 +        +         +        +        +           +            +         x        x         x        x
 supervisor_decided        +        +         +        +        +           +            +         +        x         x        x

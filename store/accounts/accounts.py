@@ -9,7 +9,7 @@ from typing import Literal
 
 from messages.account import AccountProfileChanged
 from messages.message import normalise_address
-from store.accounts import credentials, terms
+from store.accounts import credentials, numbers, terms
 from store.contract import Conflict, Row, Transaction, as_text
 from store.fields import read
 from store.paging import paged
@@ -80,7 +80,9 @@ async def get(tx: Transaction, account_id: str) -> Account | None:
 
 
 async def find_by_number(tx: Transaction, number: str) -> str | None:
-    """Return the id of the newest active account of the person with this NPI or DEA number."""
+    """Return the id of the active account with this NPI or DEA number. None if there is none, or two people claim it."""
+    if await numbers.rivals(tx, number):
+        return None
     row = await tx.row("accounts.with_number", number=credentials.normalise_number(number))
     return None if row is None else str(row["account_id"])
 

@@ -34,6 +34,11 @@ async def judge(tx: Transaction, message: ApprovalDocumentJudged, *, now: dateti
     return await tx.run("documents.judge", **values) == 1
 
 
+async def judge_again(tx: Transaction, registration_id: str) -> None:
+    """Take back the acceptance of the identity documents, because the form now names another person."""
+    await tx.run("documents.judge_again", registration_id=registration_id)
+
+
 async def latest(tx: Transaction, registration_id: str) -> Mapping[str, Document]:
     """Return the last document of each type."""
     rows = await tx.rows("documents.latest", registration_id=registration_id)

@@ -11,6 +11,13 @@ ON CONFLICT DO NOTHING
 UPDATE registration_documents SET state = :state, judged_at = :judged_at, judged_by = :judged_by, lacks = :lacks
 WHERE registration_id = :registration_id AND document_id = :document_id
 
+-- name: judge_again
+UPDATE registration_documents SET state = 'received'
+WHERE registration_id = :registration_id AND state = 'accepted' AND document <> 'other'
+
+-- name: added_by
+UPDATE registration_documents SET added_by = :added_by WHERE registration_id = :registration_id AND document_id = :document_id
+
 -- name: latest
 -- Rule 4: Only the last document of each type counts.
 SELECT document, document_id, state, lacks FROM registration_documents
@@ -20,5 +27,5 @@ WHERE registration_id = :registration_id AND no IN (
 
 -- name: listed
 -- All documents of a registration, oldest first.
-SELECT document_id, document, media_type, size_bytes, sha256, location, state, lacks, received_at FROM registration_documents
-WHERE registration_id = :registration_id ORDER BY no
+SELECT document_id, document, media_type, size_bytes, sha256, location, state, lacks, received_at, added_by
+FROM registration_documents WHERE registration_id = :registration_id ORDER BY no

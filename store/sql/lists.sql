@@ -76,20 +76,6 @@ ORDER BY mark LIMIT :most
 -- name: case_steps
 SELECT act, actor AS "by", agency AS "to", text, acted_at AS "at" FROM conduct_history WHERE case_no = :no ORDER BY revision
 
--- name: registration
--- One's own registration, in any state.
-SELECT registration_id AS mark, registration_id, email, role, state, state_since AS since, decision_reason AS reason FROM registrations
-WHERE registration_id = :owner AND registration_id > :after LIMIT :most
-
--- name: registrations
--- Rule 11: Registrations that wait for the programme, those that wait longest first.
-SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
-    decision_reason AS reason
-FROM registrations
-WHERE decided_at IS NULL AND state IN ('authorisation', 'administrator') AND state_since || ' ' || registration_id > :after
-    AND CAST(:only AS TEXT) IN ('', registration_id)
-ORDER BY mark LIMIT :most
-
 -- name: submissions
 -- Rule 47: The submissions of a sender with their reports, the latest first.
 SELECT no AS mark, transaction_control AS "transaction", file_name, received_at, report,

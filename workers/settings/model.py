@@ -103,6 +103,12 @@ class Settings(WebSettings):
     contact_name: str = Field("Program office", description="The contact that e-mails name (rule 27).")
     contact_email: str = Field("pmp@example.org", description="The e-mail address of the contact.")
     contact_phone: str = Field("(555) 010-0100", description="The telephone number of the contact.")
+    contact_fax: str = Field("", description="The fax number for identity documents (rule 4). If empty, none is named.")
+    identity_form_url: str = Field(
+        "",
+        pattern=r"^(https?://[\x21-\x7e]+)?$",
+        description="The web address of the blank identity form (rule 4). If empty, the portal offers a marked sample.",
+    )
     portal_url: str = Field(
         "https://pmp.example.org",
         description="The address of the portal. Links in e-mails lead there. It never comes from a message.",

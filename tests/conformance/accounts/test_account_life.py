@@ -329,7 +329,7 @@ async def test_two_accounts_change_to_the_same_address(bench: Bench, races: Race
 
 
 async def test_an_account_is_found_by_npi_or_dea_number(store: Store) -> None:
-    """Of several accounts of one person the newest active one counts."""
+    """A number that two accounts have finds neither."""
     await open_account(store, "ADA", npi="1234567893", dea="AS1234563")
     await open_account(store, "BEN", "Pharmacist", npi="1987654321")
 
@@ -338,4 +338,4 @@ async def test_an_account_is_found_by_npi_or_dea_number(store: Store) -> None:
 
     assert [await found(one) for one in ("1234567893", "as1234563", "1987654321", "1")] == ["ADA", "ADA", "BEN", None]
     await open_account(store, "ADA-2", npi="1234567893")
-    assert await found("1234567893") == "ADA-2"
+    assert await found("1234567893") is None

@@ -111,7 +111,7 @@ class Joining:
         if one is None:
             return "waiting"
         is_answer = message.answer is not None or message.applicant is not None
-        if one.state in ENDED or (is_answer and one.state != "information"):
+        if one.state in ENDED or (message.answer is not None and one.state != "information"):
             return "refused"
         if message.supervisors and one.role not in DELEGATES:
             return "refused"

@@ -186,6 +186,7 @@ def _address(acts: Accounts, one: Person) -> None:
 
 def _terms(acts: Accounts, people: People) -> None:
     """Publish new terms. People are told at their next login, once (rule 26)."""
+    acts.script.say(1, "15:05", a.AccountTermsPublished(version="2025-01", effective_on=on(4), administrator=CHIEF))
     message = a.AccountTermsPublished(version="2025-11", effective_on=on(4), administrator=CHIEF)
     acts.script.say(1, "15:10", message)
     acts.script.say(1, "15:15", message)

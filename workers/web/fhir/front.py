@@ -17,7 +17,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Mount, Route
 
 from messages.errors import PmpError
-from store.accounts import accounts
+from store.accounts import accounts, numbers
 from store.contract import Store, Transaction
 from workers.history_client import HistoryClient, NotAnswered
 from workers.web.entrance import Entrance, on_error, on_http_error, read_body
@@ -29,6 +29,7 @@ _BODY_BYTES_MAX: Final = 256 * 1024
 _WAIT_SECONDS: Final = 10.0
 """A doctor waits in front of a patient. The workers answer within a second."""
 _GUIDE: Final = "http://hl7.org/fhir/us/pdmp"
+_SHARED_NUMBER: Final = "Two accounts have this NPI or DEA number, so it does not say who asks. Call the program office, or send the account's id."
 _CODES: Final = {
     401: "login", 403: "forbidden", 404: "not-found", 405: "not-supported", 408: "timeout", 413: "too-long",
     415: "not-supported", 429: "throttled", 503: "transient",
@@ -64,7 +65,10 @@ async def _history(entrance: Entrance, store: Store, request: Request) -> Respon
     except TimeoutError:
         return _response(outcome_only("timeout", "The answer did not come in time. Ask again."))
     except NotAnswered as refused:
-        return _response(refusal(refused))
+        people = [one for one in (question.practitioner, question.delegate) if one and one.system != ACCOUNT]
+        is_shared = any([await store.read(partial(numbers.rivals, number=one.value)) for one in people])
+        outcome = refusal(refused)
+        return _response(outcome_only("disallowed", _SHARED_NUMBER) if is_shared else outcome)
     return _response(as_parameters(answer, _address(request), lists_persons=question.lists_persons))
 
 

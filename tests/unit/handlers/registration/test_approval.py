@@ -192,7 +192,7 @@ async def test_rule_6_an_answer_may_correct_the_form(bench: Bench) -> None:
     await bench.complete()
     corrected = FORM.model_copy(update={"employer_name": "Other Practice"})
     answer = RegistrationInformationSupplied(registration_id="REG-1", applicant=corrected)
-    unasked = await bench.send(answer)
+    unasked = await bench.send(answer.model_copy(update={"answer": "See the form."}))
     assert isinstance(unasked, Refuse)
     assert unasked.code == "nothing_wanted"
     await bench.send(_question())

@@ -1,0 +1,151 @@
+"""Check the values on a registration form, and compare its numbers with those of other people (rules 1, 3, 26).
+
+The checks are here and not in the model, because stored forms and waiting messages of earlier releases must still be readable.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import AsyncIterator, Iterator
+from datetime import date, timedelta
+from typing import Final
+
+from handlers.accounts.numbers import LABELS, check_unused
+from handlers.context import Context
+from handlers.outcomes import Refuse
+from handlers.roles import Role
+from messages.errors import FieldFault
+from messages.identifiers import DEA_LENGTH, dea_is_valid, ncpdp_is_valid, npi_is_valid
+from messages.lists.registrations import FormWarning
+from messages.registration import Applicant, Consent
+from store.accounts import numbers, terms
+from store.accounts.credentials import normalise_number
+from store.accounts.numbers import Identity
+from store.registration.registrations import Registration
+
+_AGE_MIN_YEARS: Final = 14
+"""The youngest age at which federal law allows employment (29 CFR 570.2)."""
+_AGE_MAX_YEARS: Final = 120
+_PHONE_DIGITS_MIN: Final = 7
+_CLOCKS_DIFFER: Final = timedelta(days=1)
+"""A portal that sends its local time as UTC is ahead by less than this."""
+_WITH_SUFFIX: Final = re.compile(r"(.{9,}?)\s*-\s*([A-Za-z0-9][A-Za-z0-9-]*)")
+_NOT_DEA: Final = "is not a valid DEA number. Check its two letters and seven digits"
+
+
+async def accepted_form(context: Context, form: Applicant, role: Role) -> Applicant:
+    """Return the form as it is stored. Refuse it, with all its faults, if a value is missing, impossible or another user's.
+
+    A number on another open registration is no fault, or anybody could keep its owner from registering.
+    """
+    form = _with_plain_numbers(form)
+    missing = [
+        FieldFault(f"applicant.{name}", "missing", "is required for this role (rule 3)") for name in role.missing(form)
+    ]
+    wrong = [FieldFault(f"applicant.{name}", "not_valid", text) for name, text in _impossible(form, context.today)]
+    if missing:
+        raise Refuse(
+            "form_incomplete", "The form lacks required fields (rule 3).", missing[0].field, (*missing, *wrong)
+        )
+    if wrong:
+        raise Refuse("form_invalid", "The form has impossible values (rule 3).", wrong[0].field, tuple(wrong))
+    text = "belongs to an open account. If that account is yours, sign in to it. Otherwise contact the program"
+    used = [
+        FieldFault(f"applicant.{name}", "number_in_use", text)
+        for name, number in numbers.personal(form).items()
+        if any(one.is_open for one in await numbers.holders(context.tx, number))
+    ]
+    if used:
+        raise Refuse(
+            "number_in_use", "An open account has this NPI or DEA number (rule 3).", used[0].field, tuple(used)
+        )
+    return form
+
+
+def _with_plain_numbers(form: Applicant) -> Applicant:
+    """Write the numbers as pharmacies report them, so that both can be compared."""
+    plain = {
+        name: normalise_number(value) or value
+        for name in ("dea_number", "npi", "ncpdp", "institution_dea_number")
+        if (value := getattr(form, name)) is not None
+    }
+    dea, suffix = plain.get("dea_number"), "".join((form.institution_dea_suffix or "").split()).strip("-")
+    if parts := _WITH_SUFFIX.fullmatch((form.dea_number or "").strip()):
+        if len(number := normalise_number(parts[1])) == DEA_LENGTH:
+            plain["dea_number"] = f"{number}-{parts[2].upper()}"
+    elif dea and suffix and plain.get("institution_dea_number", dea) == dea:
+        # This is the institution's number. Without the suffix it would stand for all its prescribers.
+        plain["dea_number"] = f"{dea}-{suffix.upper()}"
+    return form.model_copy(update=plain)
+
+
+def _impossible(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
+    """Yield each field with a value that nobody can have, and what is wrong with it."""
+    if (born := form.date_of_birth) is not None:
+        age = today.year - born.year - ((today.month, today.day) < (born.month, born.day))
+        if born > today:
+            yield "date_of_birth", "must be in the past"
+        elif not _AGE_MIN_YEARS <= age <= _AGE_MAX_YEARS:
+            yield "date_of_birth", f"must be between {_AGE_MIN_YEARS} and {_AGE_MAX_YEARS} years ago. Check the year"
+    if form.phone is not None and sum(map(str.isdecimal, form.phone)) < _PHONE_DIGITS_MIN:
+        yield "phone", f"must have at least {_PHONE_DIGITS_MIN} digits"
+    if form.dea_number is not None and not dea_is_valid(normalise_number(_without_suffix(form.dea_number))):
+        yield "dea_number", _NOT_DEA
+    if form.npi is not None and not npi_is_valid(normalise_number(form.npi)):
+        yield "npi", "is not a valid NPI. Check its ten digits"
+    if form.ncpdp is not None and not ncpdp_is_valid(normalise_number(form.ncpdp)):
+        yield "ncpdp", "is not a valid NCPDP number. Check its seven digits"
+    if form.institution_dea_number is not None and not dea_is_valid(normalise_number(form.institution_dea_number)):
+        yield "institution_dea_number", _NOT_DEA
+    for name in ("csp_number", "license_number", "badge_number", "institution_dea_suffix"):
+        if (value := getattr(form, name)) is not None and not normalise_number(value):
+            yield name, "must have letters or digits"
+
+
+def _without_suffix(dea: str) -> str:
+    return dea[:DEA_LENGTH] if dea[DEA_LENGTH : DEA_LENGTH + 1] == "-" else dea
+
+
+def version_of(form: Applicant) -> str:
+    """Return a text that changes whenever the form does."""
+    return hashlib.sha256(form.model_dump_json(exclude_none=True).encode()).hexdigest()
+
+
+async def check_consent(context: Context, consent: Consent) -> None:
+    """Refuse consent to terms that were never published (rules 1, 26). A site without terms in force takes any version."""
+    if consent.agreed_at > context.now + _CLOCKS_DIFFER:
+        raise Refuse("in_the_future", "The terms cannot have been accepted yet.", field="consent.agreed_at")
+    if await terms.get(context.tx, consent.terms_version) is None and await terms.in_force(context.tx, context.today):
+        text = "No terms of this version were published (rule 26). The list `programme` names those in force."
+        raise Refuse("terms_not_published", text, field="consent.terms_version")
+
+
+async def warnings_about(context: Context, registration: Registration) -> AsyncIterator[FormWarning]:
+    """Yield what an administrator must know before the decision: impossible values, and numbers that others have or had."""
+    form = registration.applicant
+    for name, text in _impossible(form, context.today):
+        yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
+    applicant = Identity(registration.name, registration.email, form.date_of_birth)
+    for name, number in numbers.personal(form).items():
+        for other in await numbers.holders(context.tx, number):
+            if other.registration_id == registration.registration_id:
+                continue
+            if other.is_closed:
+                code = "own_closed_account" if applicant.is_same(other.identity) else "closed_account"
+            else:
+                code = "open_account" if other.is_open else "open_registration"
+            what = "registration" if other.state == "pending" else "account"
+            text = f"The {other.state} {what} of {other.identity.name} ({other.identity.email}) has the same {LABELS[name]}."
+            yield FormWarning(field=name, code=code, text=text, other_id=other.registration_id)
+
+
+async def check_numbers(context: Context, registration: Registration, *, are_confirmed: bool) -> None:
+    """Refuse the approval if the account would get another person's number."""
+    for name, number in numbers.personal(registration.applicant).items():
+        await check_unused(context.tx, registration.registration_id, [number], field=f"applicant.{name}")
+    if not are_confirmed and [
+        one async for one in warnings_about(context, registration) if one.code == "closed_account"
+    ]:
+        text = "A closed account under another name had this NPI or DEA number. Confirm that it is the applicant's (rule 3)."
+        raise Refuse("numbers_not_confirmed", text, field="numbers_confirmed")

@@ -1,0 +1,51 @@
+-- name: own
+-- One's own registration, in any state.
+SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
+    decision_reason AS reason, submitted_at, verified_at, decided_by
+FROM registrations
+WHERE registration_id = :owner AND state_since || ' ' || registration_id > :after
+ORDER BY mark LIMIT :most
+
+-- name: one
+-- One registration, in any state.
+SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
+    decision_reason AS reason, submitted_at, verified_at, decided_by
+FROM registrations
+WHERE registration_id = :only AND state_since || ' ' || registration_id > :after
+ORDER BY mark LIMIT :most
+
+-- name: waiting
+-- Rule 11: Registrations that wait for the programme, those that wait longest first.
+SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
+    decision_reason AS reason, submitted_at, verified_at, decided_by
+FROM registrations
+WHERE decided_at IS NULL AND state IN ('authorisation', 'administrator') AND state_since || ' ' || registration_id > :after
+ORDER BY mark LIMIT :most
+
+-- name: pending
+-- All registrations without a decision.
+SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
+    decision_reason AS reason, submitted_at, verified_at, decided_by
+FROM registrations
+WHERE decided_at IS NULL AND state_since || ' ' || registration_id > :after
+ORDER BY mark LIMIT :most
+
+-- name: in_state
+-- The registrations in one state.
+SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
+    decision_reason AS reason, submitted_at, verified_at, decided_by
+FROM registrations
+WHERE state = :state AND state_since || ' ' || registration_id > :after
+ORDER BY mark LIMIT :most
+
+-- name: found
+-- Registrations with a text in the name or address, or as a whole value of the form. No index finds the middle of a name.
+SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
+    decision_reason AS reason, submitted_at, verified_at, decided_by
+FROM registrations
+WHERE state_since || ' ' || registration_id > :after
+    AND (CAST(:state AS TEXT) IN ('', 'all', state) OR (:state = 'pending' AND decided_at IS NULL))
+    AND (lower(first_name || ' ' || last_name) LIKE :pattern ESCAPE '!' OR lower(last_name || ', ' || first_name) LIKE :pattern ESCAPE '!'
+        OR email_key LIKE :pattern ESCAPE '!' OR lower(registration_id) = :search
+        OR lower(applicant) LIKE '%:"' || substr(:pattern, 2, length(:pattern) - 2) || '"%' ESCAPE '!')
+ORDER BY mark LIMIT :most
