@@ -243,7 +243,7 @@ class AccountDeactivated(FromAdministrator):
 class AccountReinstated(FromAdministrator):
     """An administrator gives access back to an account (rule 20)."""
 
-    refusals = codes("address_in_use", "credential_lapsed", "not_possible")
+    refusals = codes("address_in_use", "credential_lapsed", "not_possible", "number_in_use")
     events = publishes("account.reinstated")
     returns = StateOfAccount
 

@@ -93,6 +93,7 @@ class RegistrationFormChecked(Message):
 
     about = ""
     acted_by = person(email="applicants")
+    rights = allow(email="anyone")
     refusals = codes(
         "address_in_use", "form_incomplete", "form_invalid", "no_supervisors", "not_a_supervisor", "number_in_use",
         "role_unknown", "supervisor_missing", "supervisor_unknown",
@@ -149,9 +150,14 @@ class RegistrationVerificationRequested(FromApplicant):
 
 
 class RegistrationDocumentReceived(FromApplicant):
-    """An applicant uploaded a document. The message has only its reference (rules 4 and 62)."""
+    """An applicant uploaded a document. The message has only its reference (rules 4 and 62).
 
-    refusals = codes("document_exists")
+    If it came by fax or e-mail, ``administrator`` is who added it.
+    """
+
+    acted_by = person(administrator="administrators", registration_id="applicants")
+    rights = allow(administrator="administrator", registration_id="applicant", never_own="registration")
+    refusals = codes("document_exists", "not_an_administrator", "own_registration")
     events = publishes("registration.document_received")
 
     document_id: Reference
@@ -161,6 +167,7 @@ class RegistrationDocumentReceived(FromApplicant):
     sha256: Sha256
     location: Line
     received_at: Moment
+    administrator: Email | None = None
 
 
 class RegistrationInformationSupplied(FromApplicant):

@@ -6,6 +6,7 @@ from typing import TypeVar
 
 from pydantic import JsonValue
 
+from handlers.accounts.numbers import check_may_reopen
 from handlers.accounts.states import GROUNDS, NEXT, Decision, State
 from handlers.accounts.suspensions import CAUSES, record, reinstate, set_state
 from handlers.context import Context, HandlerContext
@@ -96,6 +97,8 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
             "The account's address is linked to a pending registration or an active account (rule 2).",
             field="account_id",
         )
+    if not is_suspended:
+        await check_may_reopen(context.tx, account.account_id)
     await suspensions.end(context.tx, account.account_id, "administrator", now=context.now)
     await record(context, account.account_id, "reinstated", "administrator", message.administrator, message.reason)
     if await _lacks_credentials(context, account):

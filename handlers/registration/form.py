@@ -16,7 +16,7 @@ from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.roles import Role
 from messages.errors import FieldFault
-from messages.identifiers import DEA_LENGTH, dea_is_valid, ncpdp_is_valid, npi_is_valid
+from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.lists.registrations import FormWarning
 from messages.registration import Applicant, Consent
 from store.accounts import numbers, terms
@@ -30,7 +30,7 @@ _AGE_MAX_YEARS: Final = 120
 _PHONE_DIGITS_MIN: Final = 7
 _CLOCKS_DIFFER: Final = timedelta(days=1)
 """A portal that sends its local time as UTC is ahead by less than this."""
-_WITH_SUFFIX: Final = re.compile(r"(.{9,}?)\s*-\s*([A-Za-z0-9][A-Za-z0-9-]*)")
+_WITH_SUFFIX: Final = re.compile(r"(\w{9})\s*-\s*([A-Za-z0-9]+)")
 _NOT_DEA: Final = "is not a valid DEA number. Check its two letters and seven digits"
 
 
@@ -72,11 +72,10 @@ def _with_plain_numbers(form: Applicant) -> Applicant:
     }
     dea, suffix = plain.get("dea_number"), "".join((form.institution_dea_suffix or "").split()).strip("-")
     if parts := _WITH_SUFFIX.fullmatch((form.dea_number or "").strip()):
-        if len(number := normalise_number(parts[1])) == DEA_LENGTH:
-            plain["dea_number"] = f"{number}-{parts[2].upper()}"
+        plain["dea_number"] = f"{parts[1]}-{parts[2]}".upper()
     elif dea and suffix and plain.get("institution_dea_number", dea) == dea:
         # This is the institution's number. Without the suffix it would stand for all its prescribers.
-        plain["dea_number"] = f"{dea}-{suffix.upper()}"
+        plain["dea_number"] = f"{dea}-{normalise_number(suffix)}"
     return form.model_copy(update=plain)
 
 
@@ -104,7 +103,7 @@ def _impossible(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
 
 
 def _without_suffix(dea: str) -> str:
-    return dea[:DEA_LENGTH] if dea[DEA_LENGTH : DEA_LENGTH + 1] == "-" else dea
+    return dea if (parts := _WITH_SUFFIX.fullmatch(dea)) is None else parts[1]
 
 
 def version_of(form: Applicant) -> str:

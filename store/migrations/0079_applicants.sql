@@ -5,5 +5,6 @@ CREATE INDEX registrations_institution ON registrations (upper(CAST(applicant AS
 ALTER TABLE registrations ADD COLUMN numbers_confirmed_by TEXT;
 -- The administrator who added a document that came by fax or e-mail. NULL: the applicant uploaded it.
 ALTER TABLE registration_documents ADD COLUMN added_by TEXT;
--- Administrators list registrations by state.
+-- Administrators page through the registrations of one state, or of all.
 CREATE INDEX registrations_by_state ON registrations (state, state_since);
+CREATE INDEX registrations_by_since ON registrations (state_since);

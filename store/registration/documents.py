@@ -24,7 +24,10 @@ class Document:
 
 async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq: int) -> bool:
     """Store a reference to a document. Return False if the registration already has a document with this id."""
-    return await tx.run("documents.insert", **values_of("documents.insert", message, seq=seq)) == 1
+    is_new = await tx.run("documents.insert", **values_of("documents.insert", message, seq=seq)) == 1
+    if is_new and message.administrator is not None:
+        await tx.run("documents.added_by", **values_of("documents.added_by", message, added_by=message.administrator))
+    return is_new
 
 
 async def judge(tx: Transaction, message: ApprovalDocumentJudged, *, now: datetime) -> bool:

@@ -43,9 +43,9 @@ ORDER BY mark LIMIT :most
 SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
     decision_reason AS reason, submitted_at, verified_at, decided_by
 FROM registrations
-WHERE state_since || ' ' || registration_id > :after
+WHERE state_since >= substr(:after, 1, 10) AND state_since || ' ' || registration_id > :after
     AND (CAST(:state AS TEXT) IN ('', 'all', state) OR (:state = 'pending' AND decided_at IS NULL))
     AND (lower(first_name || ' ' || last_name) LIKE :pattern ESCAPE '!' OR lower(last_name || ', ' || first_name) LIKE :pattern ESCAPE '!'
         OR email_key LIKE :pattern ESCAPE '!' OR lower(registration_id) = :search
         OR lower(applicant) LIKE '%:"' || substr(:pattern, 2, length(:pattern) - 2) || '"%' ESCAPE '!')
-ORDER BY mark LIMIT :most
+ORDER BY state_since, mark LIMIT :most

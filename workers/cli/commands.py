@@ -31,6 +31,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "pause": ("pause:pause", "Pause a queue, a relay or a sweep on all machines."),
         "resume": ("pause:resume", "Let a paused part work again."),
         "audit": ("audit:app", "Verify the audit trail. Show who did what."),
+        "admin": ("admin:app", "Approve the first administrator's registration."),
         "alerts": ("alerts:app", "List alerts that users posted about patients. Read one."),
         "dead-letters": ("dead_letters:app", "List messages that failed for good. Replay or discard them."),
         "outbox": (

@@ -98,3 +98,13 @@ async def test_three_facts_arrive_at_the_same_moment(open_store: OpenStore, stor
         )
         assert all(isinstance(outcome, Done) for outcome in outcomes)
         assert (await Walk(one, name).known()).state == "administrator"
+
+
+async def test_rule_3_two_forms_with_one_npi_are_approved_at_once(open_store: OpenStore, store: Store) -> None:
+    """Only one of them becomes an account."""
+    one, two = bench_on(store), bench_on(await open_store(), first=1000)
+    for name in "ONE", "TWO":
+        await one.register(name, email=f"{name}@example.org", npi="1234567893")
+        await one.complete(name)
+    outcomes = await at_once((one, decision("ONE")), (two, decision("TWO")))
+    assert [outcome.code for outcome in outcomes if isinstance(outcome, Refuse)] == ["number_in_use"]

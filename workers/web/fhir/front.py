@@ -29,7 +29,10 @@ _BODY_BYTES_MAX: Final = 256 * 1024
 _WAIT_SECONDS: Final = 10.0
 """A doctor waits in front of a patient. The workers answer within a second."""
 _GUIDE: Final = "http://hl7.org/fhir/us/pdmp"
-_SHARED_NUMBER: Final = "Two accounts have this NPI or DEA number, so it does not say who asks. Call the program office, or send the account's id."
+_SHARED_NUMBER: Final = (
+    "Two accounts have this NPI or DEA number, so it does not say who asks. "
+    "Call the program office, or send the account's id."
+)
 _CODES: Final = {
     401: "login", 403: "forbidden", 404: "not-found", 405: "not-supported", 408: "timeout", 413: "too-long",
     415: "not-supported", 429: "throttled", 503: "transient",
