@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import zlib
 from datetime import UTC, date, datetime
 from functools import cache
 
+from messages.identifiers import dea_is_valid, npi_is_valid
 from messages.registration import Applicant, Consent, RegistrationSubmitted
 from notifier.address import Sender
 from notifier.render import Renderer
@@ -17,6 +19,16 @@ PRESCRIBER = "Physician (MD/DO)"
 RESIDENT = "Medical Resident with Prescriptive Authority"
 DELEGATE = "Prescriber Delegate – Licensed"
 OFFICER = "State Police"
+
+
+def own_numbers(name: str) -> dict[str, str]:
+    """Return a valid DEA number and NPI that depend on a name, because no two accounts may share one."""
+    stem = zlib.crc32(name.encode())
+    deas, npis = (
+        (f"FC{stem % 10**6:06}{digit}" for digit in range(10)),
+        (f"1{stem % 10**8:08}{digit}" for digit in range(10)),
+    )
+    return {"dea_number": next(filter(dea_is_valid, deas)), "npi": next(filter(npi_is_valid, npis))}
 
 
 async def apply(store: Store, name: str, role: str, **form: str) -> None:

@@ -21,7 +21,7 @@ from tests.stories.system import RunningSystem
 
 BEGINS_AT = datetime(2026, 3, 2, 14, 30, tzinfo=UTC)
 SAM = Person("Sam", "Surgeon", "Physician (MD/DO)")
-KIM = Person("Kim", "Keeper", "Physician (MD/DO)")
+KIM = Person("Kim", "Keeper", "Physician (MD/DO)", dea="AK1234563", npi="1245319599")
 LEE = Person("Lee", "Helper", "Prescriber Delegate – Licensed")
 PATIENT = NamedPatient(
     facts=IdentifyingFacts(

@@ -51,9 +51,8 @@ async def approve(
     try:
         async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
             registration = await _registration(publisher, settings, address, by)
-            for message in _approvals(registration, settings, by, f"{why} (pmp admin approve, by {settings.operator})"):
-                if (answer := await publisher.ask(message)).status != "accepted":
-                    raise NotAnswered(answer)
+            reason = f"{why} (pmp admin approve, by {settings.operator})"
+            await _send(publisher, _approvals(registration, settings, by, reason))
     except ValidationError:
         raise WrongUse("ADDRESS and --as need e-mail addresses, and --why a short reason.") from None
     except NotAnswered as refused:
@@ -67,6 +66,12 @@ async def approve(
     else:
         say_folded(f"{registration.email} is an administrator now, and can sign in.")
     return GOOD
+
+
+async def _send(publisher: Publisher, messages: list[Message]) -> None:
+    for message in messages:
+        if (answer := await publisher.ask(message)).status != "accepted":
+            raise NotAnswered(answer)
 
 
 async def _registration(publisher: Publisher, settings: Settings, address: str, by: str) -> ListedRegistration:

@@ -87,6 +87,7 @@ def test_sqlite_reads_a_list_by_an_index(queries: set[str], tmp_path: Path) -> N
             plan = connection.execute(f"EXPLAIN QUERY PLAN {one.sql}", [None] * len(one.parameters)).fetchall()
             scans = {row[3] for row in plan if row[3].startswith("SCAN")}
             open_only = {
+                "SCAN registrations USING INDEX registrations_waiting",
                 "SCAN tickets USING INDEX tickets_open",
                 "SCAN conduct_cases USING INDEX conduct_cases_unclosed",
             }

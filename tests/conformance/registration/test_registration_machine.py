@@ -28,8 +28,10 @@ from messages.registration import (
 )
 from store.contract import Store
 from store.registration import registrations
+from tests.helpers.people import own_numbers
 from tests.unit.handlers.bench import (
     DOCUMENTS,
+    FORM,
     Bench,
     agency_list,
     decision,
@@ -135,6 +137,9 @@ def arrival(bench: Bench, name: str, arrives: str) -> Message:
             return document_received(name, "other", "one-more")
         case "supervisors_named":
             return RegistrationInformationSupplied(registration_id=name, supervisors=(LEE,))
+        case "form_corrected":
+            form = FORM.model_copy(update=own_numbers(name))
+            return RegistrationInformationSupplied(registration_id=name, applicant=form)
         case "answered":
             return RegistrationInformationSupplied(registration_id=name, answer="In Hartford.")
         case "withdrawn":

@@ -41,7 +41,7 @@ from store.messaging.outbox import OutgoingMessage
 from store.sqlite import SqliteStore
 from tests.helpers.contexts import handler_context, quick_vault
 from tests.helpers.databases import sqlite_with_tables
-from tests.helpers.people import example_renderer
+from tests.helpers.people import example_renderer, own_numbers
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 PASSWORD = "Right-Horse"
@@ -201,12 +201,13 @@ class Bench:
         """Return a registration that is accepted. ``form`` changes its fields."""
         known = self.programme.roles.find(role)
         others = OPTIONAL - set(known.fields) if known is not None else OPTIONAL
+        numbers = {} if name == "REG-1" else own_numbers(name)
         return RegistrationSubmitted(
             registration_id=name,
             email=email,
             password=self.seal(PASSWORD),
             role=role,
-            applicant=FORM.model_copy(update={**dict.fromkeys(others), **form}),
+            applicant=FORM.model_copy(update={**numbers, **dict.fromkeys(others), **form}),
             consent=Consent(terms_version="2026-01", agreed_at=self.now),
             supervisors=supervisors,
         )

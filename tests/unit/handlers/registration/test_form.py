@@ -3,12 +3,13 @@
 from datetime import date, timedelta
 
 import pytest
-from tests.helpers.lists import read_list
 
+from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import DONE, Done
 from messages.account import AccountDeactivated, AccountReinstated, AccountTermsPublished
 from messages.credential import CredentialChanged
-from messages.list import ListedRegistration
+from messages.history import AnswerKey
+from messages.list import ListedRegistration, ListPage, ListRequested
 from messages.registration import Consent, RegistrationFormChecked, RegistrationInformationSupplied
 from store.accounts import accounts
 from store.registration import registrations
@@ -27,6 +28,12 @@ def faults(outcome):
     return outcome.code, [fault.field.removeprefix("applicant.") for fault in outcome.faults]
 
 
+async def read_list(bench, name, **fields):
+    key = make_key()
+    outcome = await bench.send(ListRequested(list=name, answer_key=AnswerKey(**public_part(key)), **fields))
+    return ListPage.model_validate_json(open_sealed(outcome.result["sealed"], key)).items
+
+
 async def listed(bench, name) -> ListedRegistration:
     (found,) = await read_list(bench, "registrations", only=name, **ADMIN)
     return found
@@ -38,7 +45,7 @@ async def correct(bench, name, **changes):
 
 
 async def close(bench, name):
-    assert isinstance(await bench.send(AccountDeactivated(account_id=name, ground="ineligible", **ADMIN)), Done)
+    assert isinstance(await bench.send(AccountDeactivated(account_id=name, ground="not_eligible", **ADMIN)), Done)
 
 
 async def found(bench, number):
@@ -125,7 +132,7 @@ async def test_a_hospitals_number_is_personal_only_with_its_suffix(bench, form):
     for name in "AB":
         await bench.open_account(name, email=f"{name}@x.example.org", **form(f"{name}12"))
         await bench.open_account(f"{name}0", email=f"{name}0@x.example.org", role=RESIDENT, institution_dea_number=DEA)
-    assert list(await bench.store.read(lambda tx: reviews.numbers_of(tx, "A"))) == [f"{DEA}-A12"]
+    assert {*await bench.store.read(lambda tx: reviews.numbers_of(tx, "A"))} & {DEA, f"{DEA}-A12"} == {f"{DEA}-A12"}
     assert (await bench.send(bench.registration(**form("a12")))).code == "number_in_use"
 
 

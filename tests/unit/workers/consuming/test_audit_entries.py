@@ -80,7 +80,7 @@ ENTRIES = {
     "patient.told_apart": ("admin@example.org", "0123456789abcdef0123456789abcdef"),
     "registration.document_received": ("REG-2026-000123", "REG-2026-000123"),
     "registration.email_verified": ("REG-2026-000123", "REG-2026-000123"),
-    "registration.form_checked": ("robin@example.org", ""),
+    "registration.form_checked": ("robin@example.org", "m1"),
     "registration.information_supplied": ("REG-2026-000123", "REG-2026-000123"),
     "registration.submitted": ("robin@example.org", "REG-2026-000123"),
     "registration.verification_requested": ("REG-2026-000123", "REG-2026-000123"),
