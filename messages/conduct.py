@@ -29,7 +29,10 @@ class FromAdministrator(Message):
 
 
 class ConductReported(Message):
-    """Someone reports misconduct, perhaps without a name (rule 25)."""
+    """Someone reports misconduct, perhaps without a name (rule 25).
+
+    ``account_id`` or ``account_email`` says whom the report is about. The answer does not tell whether there is such an account.
+    """
 
     about = "case_id"
     acted_by = person(reporter_email="anyone")
@@ -44,6 +47,7 @@ class ConductReported(Message):
     reporter_name: ShortLine | None = None
     reporter_email: Email | None = None
     account_id: Reference | None = None
+    account_email: Email | None = None
 
 
 class ConductReferred(FromAdministrator):

@@ -8,6 +8,7 @@ from pydantic import Field, JsonValue, StringConstraints, model_validator
 
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
+from messages.lists.investigators import ListedAgency, ListedCase
 from messages.lists.programme import ListedProgramme
 from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
@@ -16,7 +17,9 @@ from messages.registration import Applicant
 from messages.rights import allow
 
 ListName = Literal[
+    "agencies",
     "alerts",
+    "cases",
     "conduct_cases",
     "delegates",
     "ended_links",
@@ -42,14 +45,20 @@ Mark = Annotated[str, StringConstraints(max_length=200, pattern=r"^[\x20-\x7e]+$
 class ListRequested(Message):
     """A user reads a list, such as the reviews that are due.
 
-    ``reader`` is an account, ``applicant`` a registration, ``administrator`` an e-mail address. Exactly one of them has a value,
+    ``reader`` is an account, ``applicant`` a registration, ``administrator`` and ``staff`` (of support) are e-mail addresses.
+    ``address`` belongs to someone who has proved that it is theirs, with a one-time link. Exactly one of them has a value,
     or none for a public list. ``state`` and ``search`` narrow the lists that offer them.
     A delegate names the supervisor in ``on_behalf_of``. ``only`` selects the row with this id. ``after`` begins a further page.
     """
 
     about = "list"
-    acted_by = person(reader="account_holders", applicant="applicants", administrator="administrators")
-    rights = allow(reader="user", applicant="applicant_or_user", administrator="administrator")
+    acted_by = person(
+        reader="account_holders", applicant="applicants", administrator="administrators", staff="administrators",
+        address="account_holders",
+    )  # fmt: skip
+    rights = allow(
+        reader="user", applicant="applicant_or_user", administrator="administrator", staff="staff", address="anyone"
+    )
     refusals = codes(
         "account_not_active", "email_unverified", "field_missing", "no_reviews", "not_a_delegate",
         "not_an_administrator", "not_linked", "not_valid", "supervisor_missing",
@@ -59,6 +68,8 @@ class ListRequested(Message):
     reader: Reference | None = None
     applicant: Reference | None = None
     administrator: Email | None = None
+    staff: Email | None = None
+    address: Email | None = None
     on_behalf_of: Reference | None = None
     only: Mark | None = None
     after: Mark | None = None
@@ -75,7 +86,7 @@ class ListRequested(Message):
     def _has_one_reader(self) -> ListRequested:
         named = sum(getattr(self, name) is not None for name in self.acted_by)
         if named > 1 or (named == 0 and self.list not in PUBLIC_LISTS):
-            raise ValueError("needs exactly one of reader, applicant and administrator")
+            raise ValueError("needs exactly one of reader, applicant, administrator, staff and address")
         return self
 
 
@@ -157,17 +168,21 @@ class EndedLink(Shown):
 
 
 class ListedStep(Shown):
-    """What happened to a ticket or case. Only administrators see who did it."""
+    """What happened to a ticket or case. Only staff see who did it, and the ticket's ``category`` after it."""
 
     act: str
     by: str | None = None
     to: str | None = None
+    category: str | None = None
     text: str | None = None
     at: Moment
 
 
 class ListedTicket(Shown):
-    """A ticket with its steps (rules 70–75)."""
+    """A ticket with its steps (rules 70–75). ``next_acts`` are the steps that the reader can take now.
+
+    Only staff get the last four fields. ``respond_by`` and ``resolve_by`` are there until these targets end.
+    """
 
     ticket_id: str
     number: str
@@ -180,10 +195,18 @@ class ListedTicket(Shown):
     description: str
     opened_at: Moment
     steps: tuple[ListedStep, ...]
+    next_acts: tuple[str, ...] = ()
+    assignee: str | None = None
+    escalated_to: str | None = None
+    respond_by: Moment | None = None
+    resolve_by: Moment | None = None
 
 
 class ConductCase(Shown):
-    """A misconduct case with its steps (rules 25, 64)."""
+    """A misconduct case with its steps (rules 25, 64). ``next_acts`` are the steps that it allows now.
+
+    ``account_email`` is the address that the reporter gave. ``account_name`` is there if the case is about an existing account.
+    """
 
     case_id: str
     reference: str
@@ -195,6 +218,10 @@ class ConductCase(Shown):
     text: str
     reported_at: Moment
     steps: tuple[ListedStep, ...]
+    next_acts: tuple[str, ...] = ()
+    account_email: str | None = None
+    account_name: str | None = None
+    outcome: str | None = None
 
 
 class ListedDocument(Shown):
@@ -297,6 +324,8 @@ Item = (
     | DueReview
     | EndedLink
     | ListedProgramme
+    | ListedAgency
+    | ListedCase
     | ListedRegistration
     | ListedTerms
     | ListedTicket

@@ -114,13 +114,23 @@ class TicketReopened(FromStaff):
 
 
 class TicketReplyReceived(Message):
-    """The requester of a ticket wrote again (rule 75)."""
+    """The requester of a ticket wrote again (rule 75).
+
+    ``requester_email`` is the person who writes, and must be the ticket's requester. Without it, the sender vouches for that.
+    """
 
     builds_on = "ticket_id"
     about = "ticket_id"
-    rights = allow()
-    refusals = codes("reopening_over", "ticket_closed", "ticket_unknown")
+    acted_by = person(requester_email="anyone")
+    rights = allow(requester_email="anyone")
+    refusals = codes(
+        "reopening_over",
+        "ticket_closed",
+        "ticket_unknown",
+        not_the_requester=("Someone else opened this ticket.", "Reply as its requester, or open a new ticket."),
+    )
     events = publishes("ticket.reply_received")
 
     ticket_id: Reference
     reply: Prose
+    requester_email: Email | None = None

@@ -12,6 +12,7 @@ from handlers.help_desk.states import NEXT_OF_CASE
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
+from store.accounts import addresses
 from store.help_desk import conduct
 from store.help_desk.conduct import Act, Case, Report, Step
 
@@ -23,13 +24,23 @@ async def reported(context: HandlerContext[ConductReported]) -> Done:
     """Open a case and e-mail the administrators at once. The e-mail does not contain the report (rules 25, 27)."""
     message = context.message
     report = Report(
-        message.case_id, message.what, message.text, message.account_id, message.reporter_name, message.reporter_email
-    )
+        message.case_id, message.what, message.text, await _reported_account(context), message.reporter_name,
+        message.reporter_email, account_email=message.account_email,
+    )  # fmt: skip
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq)
     if case is None:
         raise Refuse("case_exists", "A case of this id was reported already.", field="case_id")
     announce_case(context, case)
     return Done({"reference": case.reference}, brings=(f"case_id:{case.case_id}",))
+
+
+async def _reported_account(context: HandlerContext[ConductReported]) -> str | None:
+    """Return the account that the report names. For an address, that is its open account, or else its latest one."""
+    message = context.message
+    if message.account_id is not None or message.account_email is None:
+        return message.account_id
+    known = await addresses.accounts_of(context.tx, message.account_email)
+    return max(known, key=lambda one: one.is_present).account_id if known else None
 
 
 @handles(ConductReferred)

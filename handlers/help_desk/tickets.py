@@ -15,6 +15,7 @@ from handlers.help_desk.states import category_name, next_state, reopen_until
 from handlers.help_desk.targets import promise
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
+from messages.message import normalise_address
 from messages.ticket import (
     TicketAnswered,
     TicketAssigned,
@@ -161,6 +162,9 @@ async def _load_for_step(context: HandlerContext[Any], act: Act) -> Ticket:
     ticket = await tickets.get(context.tx, context.message.ticket_id)
     if ticket is None:
         raise UNKNOWN
+    writer = context.message.requester_email if act == "reply_received" else None
+    if writer is not None and normalise_address(writer) != normalise_address(ticket.requester_email):
+        raise Refuse("not_the_requester", "Only the person who opened a ticket replies to it.", field="requester_email")
     to = next_state(ticket, act, context.today, context.policy)
     if isinstance(to, Refuse):
         raise to

@@ -22,9 +22,10 @@ READERS: Final[Mapping[str, str]] = MappingProxyType({
     "anyone": "anyone: no reader is needed",
     "prescriber": "`reader`: a prescriber, or a delegate with `on_behalf_of`",
     "account": "`reader`: any account",
-    "requester": "`reader` or `applicant`: who opened them",
+    "requester": "`reader`, `applicant` or `address`: who opened them",
     "applicant": "`applicant`: the registration itself",
     "administrator": "`administrator`",
+    "staff": "`staff` or `administrator`",
     "submitter": "the sender itself, or `reader`: the person who gets its reports",
 })  # fmt: skip
 """The field that names the reader of a list, by the name of the function that checks it."""
@@ -50,6 +51,8 @@ async def account(context: AnyContext) -> Sequence[str]:
 
 async def requester(context: AnyContext) -> Sequence[str]:
     """Return the address of the reader. Tickets belong to addresses, because some requesters have no account yet."""
+    if context.message.address is not None:
+        return [normalise_address(context.message.address)]
     if context.message.applicant is None:
         return [normalise_address((await _account(context)).email)]
     known = await registrations.get(context.tx, context.message.applicant)
@@ -68,6 +71,11 @@ async def administrator(context: AnyContext) -> Sequence[str]:
     """Return one owner for all rows."""
     _named(context, "administrator")
     return [""]
+
+
+async def staff(context: AnyContext) -> Sequence[str]:
+    """Return one owner for all rows. Support staff read what they work on, and nothing else (rule 73)."""
+    return [""] if context.message.staff is not None else await administrator(context)
 
 
 async def submitter(context: AnyContext) -> Sequence[str]:

@@ -27,6 +27,7 @@ class Report:
     reporter_name: str | None = None
     reporter_email: str | None = None
     occasion: str | None = None
+    account_email: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +63,8 @@ async def insert(tx: Transaction, report: Report, *, year: int, now: datetime, s
         return None
     case = Case(row["no"], report.case_id, f"C{year}-{row['no']:06d}", report.what, "open", now)
     await tx.run("conduct.refer_to", no=case.no, reference=case.reference)
+    if report.account_email is not None:
+        await tx.run("conduct.name_person", no=case.no, account_email=report.account_email)
     await _record(tx, case, Step("reported", report.reporter_email or "", now, seq))
     return case
 

@@ -32,3 +32,6 @@ VALUES (:case_no, :revision, :act, :actor, :state, :agency, :agency_email, :text
 SELECT no, case_id, reference, what, state, revision, reported_at FROM conduct_cases
 WHERE state <> 'closed' AND (reported_at > :after_at OR (reported_at = :after_at AND no > :after_no))
 ORDER BY reported_at, no LIMIT :most
+
+-- name: name_person
+UPDATE conduct_cases SET account_email = :account_email WHERE no = :no

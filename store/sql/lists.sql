@@ -50,32 +50,6 @@ WHERE a.author_id = :owner AND a.no < :after AND CAST(:only AS TEXT) IN ('', a.a
 SELECT no AS mark, alert_id, patient_key, part, author_id AS author, concern, text, posted_at, withdrawn_at FROM patient_alerts
 WHERE state = 'posted' AND no < :after AND CAST(:only AS TEXT) IN ('', alert_id) ORDER BY no DESC LIMIT :most
 
--- name: tickets
--- Rules 70 to 75: The tickets of a requester, the latest first.
-SELECT no AS mark, no, ticket_id, number, category, state, requester_name, requester_email, requester_phone, subject, description, opened_at
-FROM tickets WHERE lower(requester_email) = :owner AND no < :after AND CAST(:only AS TEXT) IN ('', number)
-ORDER BY no DESC LIMIT :most
-
--- name: open_tickets
--- All open tickets, the oldest first.
-SELECT opened_at || ' ' || number AS mark, no, ticket_id, number, category, state, requester_name, requester_email, requester_phone,
-    subject, description, opened_at
-FROM tickets WHERE state = 'open' AND opened_at || ' ' || number > :after AND CAST(:only AS TEXT) IN ('', number)
-ORDER BY mark LIMIT :most
-
--- name: ticket_steps
-SELECT act, actor AS "by", target AS "to", text, acted_at AS "at" FROM ticket_history WHERE ticket_no = :no ORDER BY revision
-
--- name: conduct_cases
--- Rules 25 and 64: Misconduct cases without an outcome, the oldest first.
-SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, state, account_id, reporter_name, reporter_email, text,
-    reported_at
-FROM conduct_cases WHERE state <> 'closed' AND reported_at || ' ' || reference > :after AND CAST(:only AS TEXT) IN ('', reference)
-ORDER BY mark LIMIT :most
-
--- name: case_steps
-SELECT act, actor AS "by", agency AS "to", text, acted_at AS "at" FROM conduct_history WHERE case_no = :no ORDER BY revision
-
 -- name: submissions
 -- Rule 47: The submissions of a sender with their reports, the latest first.
 SELECT no AS mark, transaction_control AS "transaction", file_name, received_at, report,
