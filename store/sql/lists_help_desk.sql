@@ -39,26 +39,26 @@ SELECT what, due_at FROM ticket_targets WHERE ticket_no = :no AND ended_at IS NU
 
 -- name: unclosed_cases
 -- Rules 25 and 64: Misconduct cases without an outcome, the oldest first.
-SELECT c.reported_at || ' ' || c.reference AS mark, c.no, c.case_id, c.reference, c.what, c.state, c.account_id, c.account_email,
-    a.first_name || ' ' || a.last_name AS account_name, c.reporter_name, c.reporter_email, c.text, c.reported_at, c.outcome
-FROM conduct_cases AS c LEFT JOIN accounts AS a ON a.account_id = c.account_id
-WHERE c.state <> 'closed' AND CAST(:state AS TEXT) IN ('', c.state) AND c.reported_at || ' ' || c.reference > :after
+SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, state, account_id, account_email,
+    (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
+    reporter_name, reporter_email, text, reported_at, outcome
+FROM conduct_cases WHERE state <> 'closed' AND CAST(:state AS TEXT) IN ('', state) AND reported_at || ' ' || reference > :after
 ORDER BY mark LIMIT :most
 
 -- name: closed_cases
 -- Misconduct cases with an outcome, the latest first.
-SELECT c.reported_at || ' ' || c.reference AS mark, c.no, c.case_id, c.reference, c.what, c.state, c.account_id, c.account_email,
-    a.first_name || ' ' || a.last_name AS account_name, c.reporter_name, c.reporter_email, c.text, c.reported_at, c.outcome
-FROM conduct_cases AS c LEFT JOIN accounts AS a ON a.account_id = c.account_id
-WHERE c.state = 'closed' AND c.reported_at || ' ' || c.reference < coalesce(nullif(CAST(:after AS TEXT), ''), '9999')
+SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, state, account_id, account_email,
+    (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
+    reporter_name, reporter_email, text, reported_at, outcome
+FROM conduct_cases WHERE state = 'closed' AND reported_at || ' ' || reference < coalesce(nullif(CAST(:after AS TEXT), ''), '9999')
 ORDER BY mark DESC LIMIT :most
 
 -- name: one_case
 -- A misconduct case in any state.
-SELECT c.reported_at || ' ' || c.reference AS mark, c.no, c.case_id, c.reference, c.what, c.state, c.account_id, c.account_email,
-    a.first_name || ' ' || a.last_name AS account_name, c.reporter_name, c.reporter_email, c.text, c.reported_at, c.outcome
-FROM conduct_cases AS c LEFT JOIN accounts AS a ON a.account_id = c.account_id
-WHERE c.reference = :only AND c.reference <> '' AND CAST(:state AS TEXT) IN ('', c.state)
+SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, state, account_id, account_email,
+    (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
+    reporter_name, reporter_email, text, reported_at, outcome
+FROM conduct_cases WHERE reference = :only AND reference <> '' AND CAST(:state AS TEXT) IN ('', state)
 
 -- name: case_steps
 SELECT act, actor AS "by", agency AS "to", text, acted_at AS "at" FROM conduct_history WHERE case_no = :no ORDER BY revision

@@ -33,6 +33,8 @@ async def lists(
     account: Annotated[str, Parameter(name="--as", help="The account that reads.")] = "",
     applicant: Annotated[str, Parameter(help="The registration whose applicant reads.")] = "",
     administrator: Annotated[str, Parameter(help="The e-mail address of the administrator who reads.")] = "",
+    staff: Annotated[str, Parameter(help="The e-mail address of the member of support who reads.")] = "",
+    address: Annotated[str, Parameter(help="The e-mail address of someone who reads without an account.")] = "",
     on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, if a delegate reads.")] = "",
     only: Annotated[str, Parameter(help="Only the row with this id.")] = "",
     after: Annotated[str, Parameter(help="The next page. The page before says which value to use.")] = "",
@@ -45,16 +47,16 @@ async def lists(
     if name is None:
         _list_all(json=json)
         return GOOD
-    people = [account, applicant, administrator]
+    people = [account, applicant, administrator, staff, address]
     if sum(map(bool, people)) > 1:
-        raise WrongUse("Give one of --as, --applicant and --administrator.")
+        raise WrongUse("Give one of --as, --applicant, --administrator, --staff and --address.")
     async with Publisher(broker_url(site_settings()), app_id=APP_ID) as publisher:
         try:
             if any(people):
                 page = await ask_privately(
                     publisher, ListRequested, ListPage, list=name, reader=account or None, applicant=applicant or None,
                     administrator=administrator or None, on_behalf_of=on_behalf_of or None, only=only or None,
-                    after=after or None,
+                    after=after or None, staff=staff or None, address=address or None,
                 )  # fmt: skip
             else:
                 page = await _own_page(publisher, name, only=only, after=after)
@@ -94,7 +96,8 @@ def _list_all(*, json: bool) -> None:
 def _as_options(readers: str) -> str:
     """Return a text about fields with the options of this command instead."""
     options = {
-        "`reader`": "--as", "`applicant`": "--applicant", "`administrator`": "--administrator",
+        "`reader`": "--as", "`applicant`": "--applicant", "`administrator`": "--administrator", "`staff`": "--staff",
+        "`address`": "--address",
         "`on_behalf_of`": "--on-behalf-of", "the sender itself": "no option: your broker user",
     }  # fmt: skip
     for field, option in options.items():
