@@ -102,6 +102,11 @@ class Policy(BaseModel):
     )
     reset_minutes: Positive = Field(20, description="How long a link for a new password works (rule 36).")
     resets_per_hour: Positive = Field(3, description="How many such links an address may request in an hour (rule 36).")
+    session_idle_minutes: Positive = Field(15, description="Minutes without activity that end a session (rule 120).")
+    session_hours: Positive = Field(12, description="Hours after which a session ends in any case (rule 120).")
+    second_factor_required: bool = Field(
+        default=True, description="Whether a session has no rights until its account has a second factor (rule 122)."
+    )
     address_change_hours: Positive = Field(24, description="How long a link to a new e-mail address works (rule 22).")
     credential_warning_days: tuple[Days, ...] = Field(
         (30, 14, 7, 1), description="Days before a credential expires on which its holder gets a warning (rule 21)."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Literal
 
 from pydantic import model_validator
@@ -13,6 +14,7 @@ from messages.message import (
     LongProse,
     Message,
     Moment,
+    OptionalSealed,
     PersonName,
     Prose,
     Reference,
@@ -31,6 +33,7 @@ from messages.results import (
     StoredPassword,
 )
 from messages.rights import allow
+from messages.session import LoginResult, SessionHash
 
 Ground = Literal["agreement_breach", "policy_breach", "not_cooperating", "credential_lost", "other"]
 """The reason why an administrator takes access away (rule 20)."""
@@ -74,25 +77,36 @@ class FromAdministrator(Message):
 class AccountLoginAttempted(FromAddress):
     """Someone tries to log in with an e-mail address and a password.
 
-    The workers check the password, count failures and answer (rules 34–37).
+    The workers check the password, count failures and answer (rules 34–37). With ``session``, a session begins, and applicants
+    can sign in, too (rule 120). ``code`` is for an account with a second factor (rule 122).
     """
 
     rights = allow(address="login")
-    refusals = codes("expired", "locked", "not_active", "password_not_readable", "wrong")
+    refusals = codes(
+        "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active",
+        "password_not_readable", "session_in_use", "wrong",
+    )  # fmt: skip
     events = publishes("account.locked")
-    returns = AcceptedLogin
+    returns = LoginResult
     refuses_with = RefusedLogin
 
     password: Sealed
+    session: SessionHash | None = None
+    code: OptionalSealed = None
 
 
 class AccountLoginSucceeded(FromAddress):
     """Someone logged in at a portal that checks passwords itself (rule 34)."""
 
     rights = allow(address="login")
-    refusals = codes("expired", "locked", "not_active", "wrong")
+    refusals = codes(
+        "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active", "wrong",
+    )  # fmt: skip
+    events = publishes("account.locked")
     returns = AcceptedLogin
     refuses_with = RefusedLogin
+
+    code: OptionalSealed = None
 
 
 class AccountLoginFailed(FromAddress):
@@ -132,18 +146,55 @@ class AccountPasswordReset(Message):
 
 
 class AccountPasswordSet(FromUser):
-    """A user set a new password (rules 30, 31 and 38)."""
+    """A user set a new password (rules 30, 31 and 38). A wrong ``current_password`` counts as a failed login."""
 
     rights = allow(account_id="active_holder")
     refusals = codes(
         "account_closed", "account_not_active", "password_not_readable", "password_too_common", "password_too_weak",
-        "password_unchanged", "superseded",
+        "password_unchanged", "superseded", "current_password_not_readable", "locked", "wrong",
     )  # fmt: skip
-    events = publishes("account.password_set")
+    events = publishes("account.locked", "account.password_set")
+    refuses_with = RefusedLogin
     returns = StoredPassword
 
     password: Sealed
     set_at: Moment | None = None
+    current_password: OptionalSealed = None
+
+
+class AccountFactorAdded(FromUser):
+    """A user set up an authenticator app, and proves it with a ``code`` (rule 122).
+
+    The portal makes the ``seed`` (160 random bits in base32) and ten ``recovery_codes`` (each 80 random bits, separated by
+    spaces). Replacing a factor needs ``current_password``. All sessions of the account end, except ``session``.
+    """
+
+    rights = allow(account_id="active_holder")
+    refusals = codes(
+        "account_not_active", "code_not_readable", "code_wrong", "current_password_not_readable", "field_missing", "locked",
+        "wrong",
+        factor_too_weak=("The seed or the recovery codes do not have the required form.", "The text names the form."),
+        seed_not_readable=("The seed was encrypted with another key, or for another message.", "Encrypt it again."),
+        recovery_codes_not_readable=("The codes were encrypted with another key, or for another message.", "Encrypt them again."),
+    )  # fmt: skip
+    events = publishes("account.locked")
+    refuses_with = RefusedLogin
+    sample = json.dumps({"account_id": "REG-1"} | dict.fromkeys(("seed", "code", "recovery_codes"), f"k1.{'A' * 96}"))
+
+    seed: Sealed
+    code: Sealed
+    recovery_codes: Sealed
+    session: SessionHash | None = None
+    current_password: OptionalSealed = None
+
+
+class AccountFactorRemoved(FromAdministrator):
+    """An administrator removes the second factor of a user who has lost it (rule 122)."""
+
+    refusals = codes(no_factor=("The account has no second factor.", "There is nothing to do."))
+    sample = '{"account_id": "REG-1", "administrator": "admin@example.org", "reason": "Lost phone. We called back."}'
+
+    reason: Prose | None = None
 
 
 class AccountProfileChanged(FromUser):
@@ -184,9 +235,15 @@ class AccountEmailChangeRequested(FromUser):
     """
 
     rights = allow(account_id="active_holder")
-    refusals = codes("account_closed", "account_not_active", "address_in_use", "address_unchanged")
+    refusals = codes(
+        "account_closed", "account_not_active", "address_in_use", "address_unchanged", "current_password_not_readable",
+        "locked", "wrong",
+    )  # fmt: skip
+    events = publishes("account.locked")
+    refuses_with = RefusedLogin
 
     new_email: Email
+    current_password: OptionalSealed = None
 
 
 class AccountEmailChangeConfirmed(Message):

@@ -253,6 +253,10 @@ Sealed = Annotated[
 """A secret, sealed with the workers' public key: ``<key id>.<base64url of a libsodium sealed box>`` (rule 38)."""
 
 
+OptionalSealed = Annotated[Sealed | None, Field(json_schema_extra={"writeOnly": True})]
+"""A sealed secret that may be missing. ``sealed_fields`` would not find ``Sealed | None``."""
+
+
 def is_sealed(value: str) -> bool:
     """Return whether a text has the form of a sealed secret."""
     return _SEALED.fullmatch(value) is not None

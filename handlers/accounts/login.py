@@ -1,21 +1,21 @@
 """Logins, and the terms of use that a user must accept (rules 26, 34–37).
 
-The answer is accepted, or refused as wrong, locked, expired or not_active. Only someone who knows the password gets the last two.
-Unknown addresses are counted and locked like known ones, so an answer does not tell who has an account.
-
-Each lock of an address lasts twice as long as the one before, until a login succeeds or a new password is set. So an attacker
-has fewer than 100 guesses before a password expires (NIST 800-63B, 5.2.2).
+The answer is accepted, or refused as wrong, locked, expired or not_active. Only someone who knows the password gets the last two,
+or is asked for a code. Unknown addresses are counted and locked like known ones, so an answer does not tell who has an account.
 """
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
-from typing import NamedTuple
-
-from pydantic import JsonValue
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
 
 from handlers.accounts.access import ACCOUNT_UNKNOWN
+from handlers.accounts.current_password import AddressState
+from handlers.accounts.factors import open_code, use_code
+from handlers.accounts.lockout import check_not_locked, count_failure, locked
 from handlers.accounts.passwords import CheckedPassword, check_password, warn_of_expiring_password
+from handlers.accounts.sessions import SESSION_OVER, begin, check_unused, new_user, running
+from handlers.accounts.signed_in import terms_to_accept
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
@@ -26,23 +26,36 @@ from messages.account import (
     AccountTermsAccepted,
     AccountTermsPublished,
 )
-from store.accounts import accounts, logins, terms
+from messages.session import LoginResult, SessionCodeEntered
+from store.accounts import accounts, applicants, factors, logins, sessions, terms
 from store.accounts.accounts import Account
-from store.contract import Conflict, Transaction, as_text
+from store.accounts.sessions import Session
+from store.contract import Conflict, Transaction
+from store.registration.registrations import Registration
+
+_WRONG = Refuse("wrong", "Address and password do not belong together.")
 
 
-class AddressState(NamedTuple):
-    """The present password and lock of an address."""
+@dataclass(frozen=True, slots=True)
+class Proof:
+    """What a login brought: the result of comparing its password, and its code."""
 
-    password_hash: str | None
-    locked_until: datetime | None
+    password: CheckedPassword
+    code: str | None = field(repr=False)
+
+
+async def _find(tx: Transaction, message: AccountLoginAttempted) -> Account | Registration | None:
+    """Return who has the address. A portal that sends no session may take any accepted login for an approved user's."""
+    account = await accounts.by_address(tx, message.address)
+    applicant = await applicants.by_address(tx, message.address) if message.session is not None else None
+    return account or applicant
 
 
 async def read_address(tx: Transaction, message: AccountLoginAttempted) -> AddressState:
     """Return the present password and lock of the address."""
     locked_until = await logins.locked_until(tx, message.address)
-    account = await accounts.by_address(tx, message.address)
-    return AddressState(account.password_hash if account is not None else None, locked_until)
+    owner = await _find(tx, message)
+    return AddressState(owner.password_hash if owner is not None else None, locked_until)
 
 
 def compare_password(message: AccountLoginAttempted, context: PrepareContext) -> CheckedPassword:
@@ -52,90 +65,128 @@ def compare_password(message: AccountLoginAttempted, context: PrepareContext) ->
     """
     address: AddressState = context.snapshot
     if address.locked_until is not None and address.locked_until > context.now:
-        raise _locked(address.locked_until)
+        raise locked(address.locked_until)
     return check_password(message.password, address.password_hash, context)
 
 
-@handles(AccountLoginAttempted, prepare=compare_password, read_first=read_address)
-async def log_in(context: HandlerContext[AccountLoginAttempted, CheckedPassword]) -> Done:
+def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:
+    """Compare the password, and open the code."""
+    return Proof(compare_password(message, context), open_code(message.code, context))
+
+
+@handles(AccountLoginAttempted, prepare=prepare_login, read_first=read_address)
+async def log_in(context: HandlerContext[AccountLoginAttempted, Proof]) -> Done:
     """Accept or refuse a login. The fourth wrong password locks the address for some time (rules 34, 35, 37)."""
-    account = await accounts.by_address(context.tx, context.message.address)
-    if context.prepared.compared_with != (account.password_hash if account is not None else None):
+    message, password = context.message, context.prepared.password
+    owner = await _held(context.tx, await _find(context.tx, message))
+    if password.compared_with != (owner.password_hash if owner is not None else None):
         raise Conflict("The password changed while it was checked.")
-    return await _decide(context, account, is_right=context.prepared.is_right)
+    if message.session is not None:
+        await check_unused(context, message.session)
+    await check_not_locked(context, message.address)
+    if owner is None or not password.is_right:
+        raise await count_failure(context, message.address, owner if isinstance(owner, Account) else None, _WRONG)
+    if isinstance(owner, Account):
+        return await _admit(context, owner, context.prepared.code, message.session)
+    assert message.session is not None
+    await logins.forget(context.tx, message.address)
+    session = await begin(context, message.session, "applicant", owner.registration_id, owner.email)
+    return Done({"user": (await new_user(context, session)).as_json()})
 
 
-@handles(AccountLoginSucceeded)
-async def accept_portal_login(context: HandlerContext[AccountLoginSucceeded]) -> Done:
+async def _held(tx: Transaction, owner: Account | Registration | None) -> Account | Registration | None:
+    """Read the owner again with a lock. Then a new password or a suspension cannot miss a session that is just beginning."""
+    if isinstance(owner, Registration):
+        return await applicants.get_for_update(tx, owner.registration_id)
+    return await accounts.get_for_update(tx, owner.account_id if owner else "")  # the same work for all (rule 36)
+
+
+def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: PrepareContext) -> str | None:
+    """Open the code."""
+    return open_code(message.code, context)
+
+
+@handles(AccountLoginSucceeded, prepare=prepare_code)
+async def accept_portal_login(context: HandlerContext[AccountLoginSucceeded, str | None]) -> Done:
     """Accept a login that a portal has checked, unless the address is locked or the password expired (rules 34, 37)."""
-    account = await accounts.by_address(context.tx, context.message.address)
-    return await _decide(context, account, is_right=account is not None)
+    address = context.message.address
+    found = await accounts.by_address(context.tx, address)
+    account = found and await accounts.get_for_update(context.tx, found.account_id)
+    await check_not_locked(context, address)
+    if account is None:
+        raise await count_failure(context, address, None, _WRONG)
+    return await _admit(context, account, context.prepared, None)
 
 
 @handles(AccountLoginFailed)
 async def count_portal_failure(context: HandlerContext[AccountLoginFailed]) -> Done:
     """Count a failed login that a portal has checked. The fourth one locks the address (rule 37)."""
-    account = await accounts.by_address(context.tx, context.message.address)
-    return await _decide(context, account, is_right=False)
+    address = context.message.address
+    await check_not_locked(context, address)
+    raise await count_failure(context, address, await accounts.by_address(context.tx, address), _WRONG)
 
 
-async def _decide(context: AnyContext, account: Account | None, *, is_right: bool) -> Done:
-    before = await logins.get_for_update(context.tx, context.message.address)
-    if before.locked_until is not None and before.locked_until > context.now:
-        raise _locked(before.locked_until)
-    if account is None or not is_right:
-        raise await _count_failure(context, account)
+async def _admit(context: AnyContext, account: Account, code: str | None, session_hash: str | None) -> Done:
+    """Decide on a login whose password is right. The failures stay until the code is right, too."""
     if account.state != "active":
         raise Refuse("not_active", "The account is not active (rule 20).", is_kept=True)
     if context.today >= account.password_expires_on:
         text = "The password has expired; a reset gives a new one (rule 35)."
         raise Refuse("expired", text, is_kept=True, result={"expired_on": account.password_expires_on.isoformat()})
-    return await _accept(context, account)
+    if (factor := await factors.get(context.tx, account.account_id)) is not None:
+        if code is None:
+            if session_hash is not None:
+                await begin(context, session_hash, "code", account.account_id, account.email)
+            raise Refuse("code_required", "The account has a second factor (rule 122).", field="code", is_kept=True)
+        await use_code(context, account, factor, code)
+    if session_hash is None:
+        return await _accept(context, account, None)
+    return await _accept(
+        context, account, await begin(context, session_hash, "account", account.account_id, account.email)
+    )
 
 
-async def _count_failure(context: AnyContext, account: Account | None) -> Refuse:
-    policy, address = context.policy, context.message.address
-    counts_from = context.now - timedelta(minutes=policy.login_window_minutes)
-    failures = await logins.count_failure(context.tx, address, now=context.now, counts_from=counts_from)
-    if failures.locked_until is not None and failures.locked_until > context.now:
-        return _locked(failures.locked_until)
-    if failures.number < policy.login_failures_max:
-        return Refuse("wrong", "Address and password do not belong together.", is_kept=True)
-    minutes = policy.lock_minutes * 2**failures.locks
-    until = context.now + timedelta(minutes=minutes)
-    await logins.lock(context.tx, address, until=until)
-    if account is not None:
-        context.notify("account.locked", account.email, {"name": account.name, "minutes": minutes})
-    context.publish("account.locked", {"account_id": account.account_id if account is not None else None})
-    return _locked(until)
+@handles(SessionCodeEntered, prepare=prepare_code)
+async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
+    """Complete a login whose password was right (rule 122)."""
+    session_hash = context.message.session
+    account = await accounts.get_for_update(context.tx, (await running(context, session_hash)).holder_id)
+    waiting = await running(context, session_hash)  # it may have ended while we waited for the account
+    factor = await factors.get(context.tx, waiting.holder_id)
+    if waiting.holder != "code" or account is None or account.state != "active" or factor is None:
+        raise SESSION_OVER
+    await check_not_locked(context, account.email)
+    await use_code(context, account, factor, context.prepared)
+    ends_at = context.now + timedelta(hours=context.policy.session_hours)
+    session = replace(waiting, holder="account", seen_at=context.now, ends_at=ends_at)
+    if not await sessions.save(context.tx, session):
+        raise Conflict("The session ended at the same time.")
+    return replace(await _accept(context, account, session), record=account.account_id)
 
 
-def _locked(until: datetime) -> Refuse:
-    return Refuse("locked", "Too many failed logins (rule 37).", is_kept=True, result={"locked_until": as_text(until)})
-
-
-async def _accept(context: AnyContext, account: Account) -> Done:
-    await logins.forget(context.tx, context.message.address)
+async def _accept(context: AnyContext, account: Account, session: Session | None) -> Done:
+    await logins.forget(context.tx, account.email)
     expires_on = account.password_expires_on
     days_left = (expires_on - context.today).days
     must_remind = days_left <= context.policy.password_warning_days
     if must_remind:
         warn_of_expiring_password(context, account.account_id, account.email, account.name, expires_on)
-    result: dict[str, JsonValue] = {
-        "account_id": account.account_id,
-        "role": account.role,
-        "password_expires_on": expires_on.isoformat(),
-        "days_left": days_left,
-        "remind": must_remind,
-        "terms_to_accept": await _new_terms(context, account),
-    }
-    return Done(result)
+    result = LoginResult(
+        account_id=account.account_id,
+        role=account.role,
+        password_expires_on=expires_on,
+        days_left=days_left,
+        remind=must_remind,
+        terms_to_accept=await _new_terms(context, account),
+        user=session and await new_user(context, session),
+    )
+    return Done(result.model_dump(mode="json", exclude=None if session else {"user"}))
 
 
 async def _new_terms(context: AnyContext, account: Account) -> str | None:
     """Return the version of the terms that the user must accept, or None. Send one e-mail for each version (rule 26)."""
-    present = await terms.in_force(context.tx, context.today)
-    if present is None or await terms.accepted_at(context.tx, account.account_id, present.version) is not None:
+    present = await terms_to_accept(context, account)
+    if present is None:
         return None
     context.notify(
         "account.terms_updated",
@@ -151,7 +202,7 @@ async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
     """Store new terms of use. Users get an e-mail at the first login after they take effect (rule 26)."""
     message = context.message
     if not await terms.publish(
-        context.tx, message.version, message.effective_on, by=message.administrator, now=context.now
+        context.tx, message.version, message.effective_on, by=message.administrator, now=context.now, text=message.text
     ):
         raise Refuse("version_exists", "Terms of this version are published already.", field="version")
     context.publish("account.terms_published", {"version": message.version})

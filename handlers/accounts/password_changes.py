@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, replace
 from datetime import date, timedelta
 
 from handlers.accounts.access import ACCOUNT_UNKNOWN
-from handlers.accounts.passwords import NewPassword, expires_on, hash_new_password, open_sealed
+from handlers.accounts.current_password import check_current, compare_current, read_current
+from handlers.accounts.passwords import CheckedPassword, NewPassword, expires_on, hash_new_password, open_sealed
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.links import Link, is_secret_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
-from store.accounts import accounts, logins, reset_links
+from store.accounts import accounts, applicants, logins, reset_links, sessions
 from store.accounts.accounts import Account
 from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
+from store.registration import registrations
+from store.registration.registrations import Registration
 
 _LINK_NOT_VALID = Refuse("link_not_valid", "The link is unknown, used, replaced or too old (rule 36).", field="token")
 
@@ -35,25 +39,33 @@ async def request_reset(context: HandlerContext[AccountPasswordResetRequested, L
     if requests >= policy.resets_per_hour:
         raise Refuse("too_many_requests", "This address has asked too often within an hour (rule 36).", field="address")
     account = await accounts.by_address(context.tx, address)
+    applicant = await applicants.by_address(context.tx, address)
     account_id = account.account_id if account is not None else ""
+    owner_id = account_id or (applicant.registration_id if applicant is not None else "")
     until = context.now + timedelta(minutes=policy.reset_minutes)
-    sent = SentLink(link.link_id, account_id, link.secret_hash, "open", until)
+    sent = SentLink(link.link_id, owner_id, link.secret_hash, "open", until)
     await reset_links.insert(context.tx, address, sent, context.now)
-    if account is not None:
+    if (owner := account or applicant) is not None:
         context.notify(
             "account.password_reset",
-            account.email,
-            {"name": account.name, "link": link.fact, "minutes_valid": policy.reset_minutes},
+            owner.email,
+            {"name": _greeted(owner), "link": link.fact, "minutes_valid": policy.reset_minutes},
         )
     context.publish("account.password_reset_requested", {"account_id": account_id or None})
     return DONE
 
 
+def _greeted(owner: Account | Registration) -> str:
+    return owner.name if isinstance(owner, Account) else owner.verified_name or "applicant"
+
+
 async def read_reset(tx: Transaction, message: AccountPasswordReset) -> tuple[SentLink | None, str | None]:
-    """Return the link, and the hash of the account's present password."""
+    """Return the link, and the hash of the present password of the account or registration."""
     reset = await reset_links.get(tx, message.reset_id)
-    account = await accounts.get(tx, reset.account_id) if reset is not None else None
-    return reset, account.password_hash if account is not None else None
+    if reset is None:
+        return None, None
+    owner = await accounts.get(tx, reset.account_id) or await registrations.get(tx, reset.account_id)
+    return reset, owner.password_hash if owner is not None else None
 
 
 def prepare_reset(message: AccountPasswordReset, context: PrepareContext) -> NewPassword:
@@ -75,14 +87,28 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
     reset = await reset_links.get(context.tx, context.message.reset_id)
     if reset is None or not reset.is_open(context.now):
         raise _LINK_NOT_VALID
+    applicant = await applicants.get_for_update(context.tx, reset.account_id)
     account = await accounts.get_for_update(context.tx, reset.account_id)
-    if account is None or account.state not in ("active", "suspended"):
+    owner = account if account is not None and account.state in ("active", "suspended") else applicant
+    if owner is None:
         raise _LINK_NOT_VALID
-    _check_unchanged(account, context.prepared)
+    _check_unchanged(owner, context.prepared)
     if not await reset_links.use(context.tx, reset.link_id):
         raise Conflict("The link was used or replaced at the same time.")
-    await logins.forget(context.tx, account.email)
-    return await _store(context, account, context.prepared, context.today)
+    await logins.forget(context.tx, owner.email)
+    if isinstance(owner, Account):
+        return await _store(context, owner, context.prepared, context.today)
+    return await _store_for_applicant(context, owner, context.prepared)
+
+
+async def _store_for_applicant(context: AnyContext, applicant: Registration, password: NewPassword) -> Done:
+    """Store the password. Its days count from the approval, so the answer has the earliest expiry (rule 32)."""
+    await applicants.set_password(
+        context.tx, applicant.registration_id, password_hash=password.password_hash, replaces=password.compared_with
+    )
+    facts = {"name": _greeted(applicant), "changed_on": context.today.isoformat()}
+    context.notify("account.password_changed", applicant.email, facts)
+    return Done({"expires_on": expires_on(context.today, context.policy).isoformat()})
 
 
 async def read_password(tx: Transaction, message: AccountPasswordSet) -> str | None:
@@ -96,23 +122,48 @@ def prepare_password(message: AccountPasswordSet, context: PrepareContext) -> Ne
     return hash_new_password(message.password, context.snapshot, context)
 
 
-@handles(AccountPasswordSet, prepare=prepare_password, read_first=read_password)
-async def set_password(context: HandlerContext[AccountPasswordSet, NewPassword]) -> Done:
+@dataclass(frozen=True, slots=True)
+class PasswordChange:
+    """The result of checking the current password, and the new password or why it is refused."""
+
+    current: CheckedPassword | None
+    new: NewPassword | Refuse
+
+
+def prepare_change(message: AccountPasswordSet, context: PrepareContext) -> PasswordChange:
+    """Compare the current password, and hash the new one. Its refusal waits, because it may reveal the current one."""
+    current = compare_current(message.current_password, context)
+    try:
+        return PasswordChange(
+            current, prepare_password(message, replace(context, snapshot=context.snapshot.password_hash))
+        )
+    except Refuse as refusal:
+        if current is None:
+            raise
+        return PasswordChange(current, refusal.with_traceback(None))
+
+
+@handles(AccountPasswordSet, prepare=prepare_change, read_first=read_current)
+async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChange]) -> Done:
     """Set a new password. It expires after 90 days (rule 32)."""
     account = await accounts.get_for_update(context.tx, context.message.account_id)
     if account is None:
         raise ACCOUNT_UNKNOWN
     if account.state in ("revoked", "deactivated"):
         raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field="account_id")
-    _check_unchanged(account, context.prepared)
+    await check_current(context, account, context.prepared.current)
+    new = context.prepared.new
+    if isinstance(new, Refuse):
+        raise new
+    _check_unchanged(account, new)
     set_on = context.policy.local_date(min(context.message.set_at or context.now, context.now))
     if set_on < account.password_set_on:
         raise Refuse("superseded", "A later password is set already.", field="set_at")
-    return await _store(context, account, context.prepared, set_on)
+    return await _store(context, account, new, set_on)
 
 
-def _check_unchanged(account: Account, new: NewPassword) -> None:
-    if account.password_hash != new.compared_with:
+def _check_unchanged(owner: Account | Registration, new: NewPassword) -> None:
+    if owner.password_hash != new.compared_with:
         raise Conflict("The password changed while the new one was hashed.")
 
 
@@ -127,6 +178,7 @@ async def _store(context: AnyContext, account: Account, password: NewPassword, s
         expires_on=expiry,
     )
     await reset_links.invalidate_all(context.tx, account.account_id)
+    await sessions.end_all_of(context.tx, account.account_id)
     facts = {"name": account.name, "changed_on": set_on.isoformat()}
     context.notify("account.password_changed", account.email, facts)
     context.publish("account.password_set", {"account_id": account.account_id, "expires_on": expiry.isoformat()})

@@ -112,16 +112,18 @@ def hash_new_password(sealed: str, present: str | None, context: PrepareContext)
     return NewPassword(vault.hash(password), compared_with=present)
 
 
-def check_password(sealed: str, present: str | None, context: PrepareContext) -> CheckedPassword:
+def check_password(
+    sealed: str, present: str | None, context: PrepareContext, *, field: str = "password"
+) -> CheckedPassword:
     """Compare the password of a login with the stored hash. Without a hash it takes as long, and is wrong (rule 36).
 
     Refuse a password that was sealed too long ago. Otherwise somebody could send a recorded login again.
     """
-    contents = open_sealed(sealed, "password", context)
+    contents = open_sealed(sealed, field, context)
     minutes = context.programme.policy.login_sealed_minutes
     if abs(context.received_at - contents.sealed_at) > timedelta(minutes=minutes):
         text = (
             f"The password was not sealed within {minutes} minutes of its arrival: seal it again, and check the clock."
         )
-        raise Refuse("password_not_readable", text, field="password")
+        raise Refuse(f"{field}_not_readable", text, field=field)
     return CheckedPassword(context.programme.vault.is_password_of(present, contents.secret), compared_with=present)

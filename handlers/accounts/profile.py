@@ -5,7 +5,8 @@ from __future__ import annotations
 from datetime import timedelta
 
 from handlers.accounts.access import ACCOUNT_UNKNOWN
-from handlers.accounts.passwords import open_sealed
+from handlers.accounts.current_password import check_current, compare_current, read_current
+from handlers.accounts.passwords import CheckedPassword, open_sealed
 from handlers.accounts.suspensions import record
 from handlers.context import HandlerContext, PrepareContext
 from handlers.dates import moment_text
@@ -19,7 +20,7 @@ from messages.account import (
     AccountProfileChanged,
 )
 from messages.message import normalise_address
-from store.accounts import accounts, logins, reset_links, suspensions
+from store.accounts import accounts, logins, reset_links, sessions, suspensions
 from store.accounts.accounts import Account
 from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
@@ -67,18 +68,27 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
     return DONE
 
 
+_LinkAndPassword = tuple[Link, CheckedPassword | None]
+
+
 def make_confirmation_link(_: AccountEmailChangeRequested, context: PrepareContext) -> Link:
     """Make the link that confirms the new address."""
     return new_link(context.programme.vault, "/confirm-address")
 
 
-@handles(AccountEmailChangeRequested, prepare=make_confirmation_link)
-async def request_new_address(context: HandlerContext[AccountEmailChangeRequested, Link]) -> Done:
+def prepare_address_change(message: AccountEmailChangeRequested, context: PrepareContext) -> _LinkAndPassword:
+    """Make the link, and compare the current password if the message has one."""
+    return make_confirmation_link(message, context), compare_current(message.current_password, context)
+
+
+@handles(AccountEmailChangeRequested, prepare=prepare_address_change, read_first=read_current)
+async def request_new_address(context: HandlerContext[AccountEmailChangeRequested, _LinkAndPassword]) -> Done:
     """Send a link to the new address. The address changes when the user opens it (rule 22)."""
-    message, link = context.message, context.prepared
+    message, (link, password) = context.message, context.prepared
     account = await accounts.get_for_update(context.tx, message.account_id)
     if account is None:
         raise ACCOUNT_UNKNOWN
+    await check_current(context, account, password)
     await _check_new_address(context.tx, account, message.new_email)
     until = context.now + timedelta(hours=context.policy.address_change_hours)
     sent = SentLink(link.link_id, account.account_id, link.secret_hash, "open", until, message.new_email)
@@ -128,6 +138,7 @@ async def confirm_new_address(context: HandlerContext[AccountEmailChangeConfirme
         raise Conflict("The link was used or replaced at the same time.")
     await accounts.set_email(context.tx, account.account_id, change.new_email)
     await reset_links.invalidate_all(context.tx, account.account_id)
+    await sessions.end_all_of(context.tx, account.account_id)
     await logins.forget(context.tx, account.email)
     await record(context, account.account_id, "email", "reported", "user")
     facts = {"name": account.name, "changed_on": context.today.isoformat()}

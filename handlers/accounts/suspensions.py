@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from handlers.accounts.states import CREDENTIALS, State
 from handlers.context import Context
-from store.accounts import accounts, delegates, suspensions
+from store.accounts import accounts, delegates, sessions, suspensions
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential, Kind
 from store.accounts.suspensions import Cause, Change
@@ -33,6 +33,7 @@ async def set_state(context: Context, account: Account, state: State) -> None:
     if state == account.state:
         return
     await accounts.set_state(context.tx, account, state)
+    await sessions.end_all_of(context.tx, account.account_id)
     if "active" not in (account.state, state) or not context.programme.roles.named(account.role).delegates:
         return
     occasion = f"{account.account_id}:{context.occasion}"

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from datetime import date, time, timedelta
 
+from handlers.accounts.factors import encrypt_to_newest_key
 from handlers.accounts.passwords import warn_of_expiring_password
 from handlers.accounts.states import CREDENTIALS
 from handlers.accounts.suspensions import CLOCK, apply_credentials, end_suspension
 from handlers.context import Context
 from handlers.sweeps import ChoreSweep, daily
-from store.accounts import accounts, credentials, delegates, logins, reset_links, suspensions
+from store.accounts import accounts, credentials, delegates, entry_links, logins, reset_links, sessions, suspensions
 from store.accounts.credentials import CredentialHolder
 from store.accounts.delegates import Roster
 from store.operations import sweep_runs
@@ -109,6 +110,13 @@ async def password_expiry(context: Context) -> AsyncIterator[None]:
         yield
 
 
+@daily("03:45")
+async def factor_seeds(context: Context) -> AsyncIterator[None]:
+    """Encrypt the seeds of second factors to the newest sealing key (rule 122)."""
+    async for _ in encrypt_to_newest_key(context):
+        yield
+
+
 _PAGE = 500
 _KEPT = timedelta(days=7)  # for questions about last week
 
@@ -125,4 +133,14 @@ async def _old_links(context: Context) -> int:
     return await reset_links.forget_before(context.tx, context.now - _KEPT, page=_PAGE)
 
 
-LOGIN_TRACES = ChoreSweep("login_traces", time(3, 40), (_old_failures, _old_links))
+async def _old_entry_links(context: Context) -> int:
+    """Delete one-time links after a week (rule 121)."""
+    return await entry_links.forget_before(context.tx, context.now - _KEPT, page=_PAGE)
+
+
+async def _old_sessions(context: Context) -> int:
+    """Delete sessions whose time is over (rule 120)."""
+    return await sessions.forget_before(context.tx, context.now, page=_PAGE)
+
+
+LOGIN_TRACES = ChoreSweep("login_traces", time(3, 40), (_old_failures, _old_links, _old_entry_links, _old_sessions))

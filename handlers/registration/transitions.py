@@ -13,7 +13,7 @@ from handlers.registration import notices
 from handlers.registration.states import STEPS, WAITS_ON_PROGRAMME, Facts, Verdict, missing, state_of
 from handlers.roles import Role
 from messages.message import normalise_address
-from store.accounts import delegates
+from store.accounts import delegates, sessions
 from store.contract import Conflict, Transaction
 from store.registration import agencies, documents, registrations
 from store.registration.registrations import Closed, Registration
@@ -112,5 +112,6 @@ async def close(
     """
     if not await registrations.decide(context.tx, registration, state, now=context.now, by=by, reason=reason):
         raise Conflict("The registration changed at the same time.")
+    await sessions.end_all_of(context.tx, registration.registration_id)
     if state != "approved":
         await delegates.end_all(context.tx, registration.registration_id, now=context.now)

@@ -17,7 +17,8 @@ from tests.house.test_tree import FLOORS, ROOT, committed
 MAY_GO = frozenset(
     {
         "alarms", "attempts", "dead_letters", "deferred", "flow", "inbox", "login_failures", "outbox", "password_resets",
-        "journal_changes", "journal_notes", "paused", "processes", "sealings", "sign_ins",
+        "journal_changes", "journal_notes", "paused", "processes", "sealings", "sign_ins", "sessions", "entry_links",
+        "second_factors",
     }
 )  # fmt: skip
 """Tables of the message system. Old rows may be deleted."""

@@ -16,6 +16,7 @@ from messages.account import (
     AccountDeactivated,
     AccountEmailChangeConfirmed,
     AccountEmailChangeRequested,
+    AccountFactorRemoved,
     AccountPasswordResetRequested,
     AccountPasswordSet,
     AccountReinstated,
@@ -28,6 +29,7 @@ from messages.delegate import DelegateDecided, DelegateLinked
 from messages.dispensation import DispensationFileSubmitted
 from messages.history import HistoryRequestDecided
 from messages.registration import RegistrationInformationSupplied, RegistrationVerificationRequested
+from messages.session import SessionLinkRequested
 from messages.ticket import TicketOpened
 from notifier.render import Mail, Preview, preview_of
 from store.accounts import delegates
@@ -41,6 +43,7 @@ from tests.helpers.help_desk import conduct_acts, opened, reported, ticket_acts
 from tests.helpers.pharmacy_files import dispensing, file, hand_in, register
 from tests.helpers.records import bring, know_drugs, record
 from tests.helpers.running import runs_well
+from tests.helpers.sessions import RECOVERY_CODES, factor_added, sign_in
 from tests.unit.handlers.bench import DOCUMENTS, Bench, document_judged, document_received, open_bench
 from workers.scheduling.projection import TreatmentsProjection
 
@@ -169,6 +172,14 @@ async def _account_life(bench: Bench) -> None:
     assert isinstance(await bench.send(confirmed), Done)
 
 
+async def _sessions(bench: Bench) -> None:
+    await bench.open_account()
+    assert isinstance(await bench.send(SessionLinkRequested(address="a@example.org")), Done)
+    assert isinstance(await bench.send(factor_added(bench)), Done)
+    assert isinstance(await sign_in(bench, code=RECOVERY_CODES[0]), Done)
+    assert isinstance(await bench.send(AccountFactorRemoved(account_id="REG-1", administrator="a@example.org")), Done)
+
+
 async def _access(bench: Bench) -> None:
     await open_as(bench, "SUP", "Dentist", email="sam@example.org", numbers={"csp": "CSP.1"})
     await open_as(bench, "DEL", "Prescriber Delegate – Licensed", email="di@example.org")
@@ -246,6 +257,7 @@ JOURNEYS: list[Callable[[Bench], Awaitable[None]]] = [
     _files,
     _administration,
     _account_life,
+    _sessions,
     _access,
     _credentials,
     _reviews,

@@ -12,7 +12,7 @@ from store.messaging.outbox import LeasedMessage
 def has_expired_link(mail: LeasedMessage, policy: Policy, now: datetime) -> bool:
     """Return whether the e-mail brings a link that no longer works."""
     match mail.name:
-        case "account.password_reset":
+        case "account.password_reset" | "account.entry_link":
             minutes = policy.reset_minutes
         case "account.email_change_confirm":
             minutes = policy.address_change_hours * 60

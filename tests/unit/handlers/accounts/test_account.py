@@ -6,7 +6,7 @@ from datetime import date, datetime, timedelta
 
 import pytest
 
-from handlers.accounts.password_changes import set_password
+from handlers.accounts.password_changes import PasswordChange, set_password
 from handlers.accounts.passwords import NewPassword
 from handlers.outcomes import Defer, Done, Refuse
 from messages.account import AccountPasswordSet
@@ -68,7 +68,7 @@ async def test_a_password_waits_for_its_account(bench: Bench) -> None:
 async def test_rule_31_a_password_that_changed_during_the_check_is_a_conflict(bench: Bench) -> None:
     """The message is handled again, so the new password is compared with the right one."""
     await bench.open_account()
-    stale = NewPassword("hash", compared_with="another hash")
+    stale = PasswordChange(None, NewPassword("hash", compared_with="another hash"))
 
     async def unit(tx: Transaction) -> object:
         envelope = Envelope("m9", "account.password_set", "portal", b"")

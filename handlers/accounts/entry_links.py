@@ -1,0 +1,59 @@
+"""One-time links for people who cannot sign in (rule 121). A link proves only a mailbox, so it opens little."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from handlers.accounts.passwords import open_sealed
+from handlers.accounts.sessions import begin, check_unused, new_user
+from handlers.accounts.signed_in import is_named_administrator, reports_for_pharmacy
+from handlers.context import HandlerContext, PrepareContext
+from handlers.links import Link, hash_of, new_link
+from handlers.outcomes import DONE, Done, Refuse
+from handlers.registry import handles
+from messages.session import SessionLinkOpened, SessionLinkRequested
+from store.accounts import entry_links, sessions
+from store.contract import Conflict
+
+
+def make_entry_link(_: SessionLinkRequested, context: PrepareContext) -> Link:
+    """Make a link, also if the address is unknown."""
+    return new_link(context.programme.vault, "/enter")
+
+
+@handles(SessionLinkRequested, prepare=make_entry_link)
+async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> Done:
+    """E-mail a link to a requester of tickets, a pharmacy's contact or a named administrator (rule 121).
+
+    Any other address gets the same answer after the same statements, but no e-mail.
+    """
+    tx, address, policy, link = context.tx, context.message.address, context.policy, context.prepared
+    if await entry_links.count_requests(tx, address, context.now - timedelta(hours=1)) >= policy.resets_per_hour:
+        raise Refuse(
+            "too_many_requests", "This address has asked too often within an hour (rule 121).", field="address"
+        )
+    until = context.now + timedelta(minutes=policy.reset_minutes)
+    await entry_links.insert(tx, link.link_id, address, link.secret_hash, now=context.now, expires_at=until)
+    has_tickets, is_contact = await sessions.has_tickets(tx, address), await reports_for_pharmacy(context, address)
+    if has_tickets or is_contact or is_named_administrator(context, address):
+        context.notify("account.entry_link", address, {"link": link.fact, "minutes_valid": policy.reset_minutes})
+    return DONE
+
+
+def hash_token(message: SessionLinkOpened, context: PrepareContext) -> str:
+    """Return the hash of the link's secret."""
+    return hash_of(open_sealed(message.token, "token", context).secret)
+
+
+@handles(SessionLinkOpened, prepare=hash_token)
+async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
+    """Use up the link, and begin a session for its address (rule 121)."""
+    message = context.message
+    link = await entry_links.get_open(context.tx, message.link_id, context.now)
+    if link is None or link.secret_hash != context.prepared:
+        raise Refuse("link_not_valid", "The link is unknown, used, replaced or too old (rule 121).", field="token")
+    await check_unused(context, message.session)
+    if not await entry_links.use(context.tx, message.link_id):
+        raise Conflict("The link was used or replaced at the same time.")
+    session = await begin(context, message.session, "link", "", link.address_key)
+    return Done((await new_user(context, session)).as_json())

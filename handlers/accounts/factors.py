@@ -1,0 +1,148 @@
+"""Add, check and remove the second factor of an account (rule 122).
+
+The portal makes the seed and the recovery codes and sends them sealed, so no answer contains a secret.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field, replace
+
+from handlers import one_time_codes
+from handlers.accounts.access import ACCOUNT_UNKNOWN
+from handlers.accounts.current_password import check_current, compare_current, read_current
+from handlers.accounts.lockout import count_failure
+from handlers.accounts.passwords import CheckedPassword, open_sealed
+from handlers.accounts.suspensions import record
+from handlers.context import AnyContext, Context, HandlerContext, PrepareContext
+from handlers.one_time_codes import RECOVERY_CODES, recovery_hash, without_separators
+from handlers.outcomes import DONE, Done, Refuse
+from handlers.registry import handles
+from handlers.secrets import SealBroken, Vault
+from messages.account import AccountFactorAdded, AccountFactorRemoved
+from store.accounts import accounts, factors, logins, sessions
+from store.accounts.accounts import Account
+from store.accounts.factors import Factor
+
+_SEED_MARK = "seed "
+"""Stands before a stored seed, so that its box cannot be used as the secret of a message."""
+_FAILURES_MAX = 100
+"""A new password ends a lock, so the owner of the mailbox could guess forever. NIST 800-63B, 3.2.2 allows 100 failures."""
+_WRONG = Refuse("code_wrong", "The code is wrong, too old, or was used before (rule 122).", field="code")
+
+
+def open_code(sealed: str | None, context: PrepareContext) -> str | None:
+    """Return the code of a message in clear text, or None. It must never be stored."""
+    return None if sealed is None else without_separators(open_sealed(sealed, "code", context).secret)
+
+
+async def use_code(context: AnyContext, account: Account, factor: Factor, code: str) -> None:
+    """Use up a code of the app or a recovery code. Refuse a wrong one, and count it like a failed login (rules 37, 122)."""
+    if one_time_codes.is_recovery_code(code):
+        used = recovery_hash(account.account_id, code)
+        if used in factor.recovery_hashes:
+            left = tuple(one for one in factor.recovery_hashes if one != used)
+            await factors.set_use(context.tx, replace(factor, recovery_hashes=left, failures=0))
+            context.notify("account.recovery_code_used", account.email, {"name": account.name, "codes_left": len(left)})
+            return
+    else:
+        step = one_time_codes.step_of(_usable_seed(factor, context.programme.vault), code, context.received_at)
+        if step is not None and step > factor.last_step:
+            await factors.set_use(context.tx, replace(factor, last_step=step, failures=0))
+            return
+        await factors.set_use(context.tx, replace(factor, failures=factor.failures + 1))
+    raise await count_failure(context, account.email, account, _WRONG)
+
+
+def _usable_seed(factor: Factor, vault: Vault) -> str:
+    if factor.failures >= _FAILURES_MAX:
+        raise Refuse("code_unusable", "Too many codes of the app were wrong. Use a recovery code.", field="code")
+    try:
+        return vault.decrypt(factor.seed).removeprefix(_SEED_MARK)
+    except SealBroken as broken:
+        raise Refuse("code_unusable", f"The seed of the app {broken}. Use a recovery code.", field="code") from None
+
+
+@dataclass(frozen=True, slots=True)
+class NewFactor:
+    """A factor that was checked, and the result of checking the current password."""
+
+    factor: Factor = field(repr=False)
+    password: CheckedPassword | None
+
+
+def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewFactor:
+    """Check that the app has the seed. Encrypt the seed, and hash the recovery codes."""
+    seed = without_separators(open_sealed(message.seed, "seed", context).secret)
+    if not one_time_codes.is_seed(seed):
+        raise Refuse("factor_too_weak", "The seed must have 32 or 64 characters of base32.", field="seed")
+    codes = set(map(without_separators, open_sealed(message.recovery_codes, "recovery_codes", context).secret.split()))
+    if len(codes) != RECOVERY_CODES or not all(map(one_time_codes.is_recovery_code, codes)):
+        text = f"Give {RECOVERY_CODES} different recovery codes of 16 to 64 letters and digits, separated by spaces."
+        raise Refuse("factor_too_weak", text, field="recovery_codes")
+    step = one_time_codes.step_of(seed, open_code(message.code, context) or "", context.received_at)
+    if step is None:
+        raise _WRONG
+    factor = Factor(
+        message.account_id,
+        seed=context.programme.vault.sealing_key.encrypt(_SEED_MARK + seed),
+        last_step=step,
+        failures=0,
+        recovery_hashes=tuple(sorted(recovery_hash(message.account_id, code) for code in codes)),
+        added_at=context.now,
+    )
+    return NewFactor(factor, compare_current(message.current_password, context))
+
+
+@handles(AccountFactorAdded, prepare=prepare_factor, read_first=read_current)
+async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> Done:
+    """Store the factor. End the other sessions, because they began without it (rule 122)."""
+    message, new = context.message, context.prepared
+    account = await accounts.get_for_update(context.tx, message.account_id)
+    if account is None:
+        raise ACCOUNT_UNKNOWN
+    if new.password is None and await factors.get(context.tx, account.account_id) is not None:
+        text = "The account has a second factor. Replacing it needs the current password (rule 122)."
+        raise Refuse("field_missing", text, field="current_password")
+    await check_current(context, account, new.password)
+    await factors.put(context.tx, new.factor)
+    await sessions.end_all_of(context.tx, account.account_id, but=message.session or "")
+    await record(context, account.account_id, "factor_added", "reported", "user")
+    context.notify(
+        "account.factor_added", account.email, {"name": account.name, "changed_on": context.today.isoformat()}
+    )
+    return DONE
+
+
+@handles(AccountFactorRemoved)
+async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
+    """Remove the factor of a user who has lost it, and end the user's sessions (rule 122)."""
+    message = context.message
+    account = await accounts.get_for_update(context.tx, message.account_id)
+    if account is None:
+        raise ACCOUNT_UNKNOWN
+    if await factors.get(context.tx, account.account_id) is None:
+        raise Refuse("no_factor", "The account has no second factor.", field="account_id")
+    await factors.remove(context.tx, account.account_id)
+    await sessions.end_all_of(context.tx, account.account_id)
+    await logins.forget(context.tx, account.email)
+    await record(context, account.account_id, "factor_removed", "administrator", message.administrator, message.reason)
+    facts = {"name": account.name, "changed_on": context.today.isoformat()}
+    context.notify("account.factor_removed", account.email, facts)
+    return DONE
+
+
+async def encrypt_to_newest_key(context: Context) -> AsyncIterator[None]:
+    """Encrypt all seeds to the newest sealing key, a page at a time, so that older keys can be retired."""
+    vault = context.programme.vault
+    for key_id in await factors.per_key(context.tx):
+        if not vault.has_key(key_id) or key_id == vault.sealing_key.key_id:
+            continue
+        async for page in factors.with_key(context.tx, key_id):
+            for factor in page:
+                try:
+                    seed = vault.sealing_key.encrypt(vault.decrypt(factor.seed))
+                except SealBroken:  # it keeps its key, so `pmp keys list` still shows it
+                    continue
+                await factors.set_seed(context.tx, replace(factor, seed=seed), was=factor.seed)
+            yield

@@ -1,0 +1,46 @@
+"""Count wrong passwords and codes, and lock an address after too many (rule 37).
+
+Each lock of an address lasts twice as long as the one before, until a login succeeds or a new password is set. So an attacker
+has fewer than 100 guesses before a password expires (NIST 800-63B, 5.2.2).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from handlers.context import Context
+from handlers.outcomes import Refuse
+from store.accounts import logins
+from store.accounts.accounts import Account
+from store.contract import as_text
+
+
+def locked(until: datetime) -> Refuse:
+    """Return the refusal for a locked address."""
+    return Refuse("locked", "Too many failed logins (rule 37).", is_kept=True, result={"locked_until": as_text(until)})
+
+
+async def check_not_locked(context: Context, address: str) -> None:
+    """Refuse the message while the address is locked. No other transaction can count a failure until this one ends."""
+    before = await logins.get_for_update(context.tx, address)
+    if before.locked_until is not None and before.locked_until > context.now:
+        raise locked(before.locked_until)
+
+
+async def count_failure(context: Context, address: str, account: Account | None, wrong: Refuse) -> Refuse:
+    """Count a failure. Return the refusal: ``wrong``, or that the address is locked now."""
+    policy = context.policy
+    counts_from = context.now - timedelta(minutes=policy.login_window_minutes)
+    failures = await logins.count_failure(context.tx, address, now=context.now, counts_from=counts_from)
+    if failures.locked_until is not None and failures.locked_until > context.now:
+        return locked(failures.locked_until)
+    if failures.number < policy.login_failures_max:
+        return replace(wrong, is_kept=True)
+    minutes = policy.lock_minutes * 2**failures.locks
+    until = context.now + timedelta(minutes=minutes)
+    await logins.lock(context.tx, address, until=until)
+    if account is not None:
+        context.notify("account.locked", account.email, {"name": account.name, "minutes": minutes})
+    context.publish("account.locked", {"account_id": account.account_id if account is not None else None})
+    return locked(until)

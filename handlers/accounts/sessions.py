@@ -1,0 +1,78 @@
+"""Begin, check and end the sessions of portals (rule 120).
+
+Whoever changes the state, password or address of an account, or decides a registration, calls ``sessions.end_all_of``.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+
+from handlers.accounts.signed_in import user_of
+from handlers.context import Context, HandlerContext
+from handlers.outcomes import DONE, Done, Refuse
+from handlers.registry import handles
+from messages.session import SessionChecked, SessionEnded, SignedIn
+from store.accounts import sessions
+from store.accounts.sessions import Holder, Session
+from store.contract import Conflict
+
+SESSION_OVER = Refuse("session_over", "The session is unknown, or it has ended (rule 120).", field="session")
+_TIME_FOR_CODE = timedelta(minutes=10)  # enough to fetch a phone or the recovery codes
+_NOTED_EVERY = timedelta(seconds=30)  # so that most checks write nothing
+
+
+async def check_unused(context: Context, session_hash: str) -> None:
+    """Refuse a new session with the hash of another one. Somebody else may know that one's secret."""
+    if await sessions.get(context.tx, session_hash) is not None:
+        raise Refuse("session_in_use", "Another session has this hash.", field="session")
+
+
+async def begin(context: Context, session_hash: str, holder: Holder, holder_id: str, address: str) -> Session:
+    """Store a new session. Call ``check_unused`` first."""
+    life = _TIME_FOR_CODE if holder == "code" else timedelta(hours=context.policy.session_hours)
+    session = Session(session_hash, holder, holder_id, address, seen_at=context.now, ends_at=context.now + life)
+    if not await sessions.insert(context.tx, session):
+        raise Conflict("Another session with this hash began at the same time.")
+    return session
+
+
+def seconds_left(context: Context, session: Session) -> int:
+    """Return how long the session lasts without activity. It is 0 or less if its time is over."""
+    idle_until = session.seen_at + timedelta(minutes=context.policy.session_idle_minutes)
+    return int((min(idle_until, session.ends_at) - context.now).total_seconds())
+
+
+async def running(context: Context, session_hash: str) -> Session:
+    """Return the session, or refuse the message if it is over."""
+    session = await sessions.get(context.tx, session_hash)
+    if session is None or seconds_left(context, session) <= 0:
+        raise SESSION_OVER
+    return session
+
+
+async def new_user(context: Context, session: Session) -> SignedIn:
+    """Return the user of a session that began in this transaction."""
+    user = await user_of(context, session, seconds_left(context, session))
+    assert user is not None
+    return user
+
+
+@handles(SessionChecked, only_reads=True)
+async def check_session(context: HandlerContext[SessionChecked]) -> Done:
+    """Return the user of a session, and note the activity (rule 120)."""
+    session = await running(context, context.message.session)
+    is_due = context.now - session.seen_at >= _NOTED_EVERY
+    if is_due:
+        session = replace(session, seen_at=context.now)
+    user = await user_of(context, session, seconds_left(context, session))
+    if user is None or (is_due and not await sessions.save(context.tx, session)):
+        raise replace(SESSION_OVER, is_kept=True)
+    return Done(user.as_json())
+
+
+@handles(SessionEnded)
+async def end_session(context: HandlerContext[SessionEnded]) -> Done:
+    """End a session (rule 120)."""
+    await sessions.end(context.tx, context.message.session)
+    return DONE

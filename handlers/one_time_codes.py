@@ -1,0 +1,63 @@
+"""The codes of authenticator apps (TOTP, RFC 6238), and recovery codes (rule 122). Portals can use this module, too."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import hmac
+import re
+from datetime import datetime
+from typing import Final
+
+from cryptography.hazmat.primitives.hashes import SHA1
+from cryptography.hazmat.primitives.twofactor.totp import TOTP
+
+STEP_SECONDS: Final = 30
+DIGITS: Final = 6
+RECOVERY_CODES: Final = 10
+_SEED = re.compile(r"[A-Z2-7]{32}|[A-Z2-7]{64}")  # RFC 4226 recommends 160 bits
+_RECOVERY_CODE = re.compile(r"[A-Z0-9]{16,64}")  # 80 random bits in base32 cannot be found from their hash
+_SEPARATORS = re.compile(r"[\s-]")
+
+
+def without_separators(typed: str) -> str:
+    """Return a code or seed in upper case, without the spaces and hyphens that make it readable."""
+    return _SEPARATORS.sub("", typed).upper()
+
+
+def is_seed(text: str) -> bool:
+    """Return whether the text is a seed of 160 or 320 bits in base32."""
+    return _SEED.fullmatch(text) is not None
+
+
+def is_recovery_code(text: str) -> bool:
+    """Return whether the text has the form of a recovery code."""
+    return _RECOVERY_CODE.fullmatch(text) is not None
+
+
+def code_at(seed: str, moment: datetime) -> str:
+    """Return the code that an app shows at this moment."""
+    return _totp(seed).generate(moment.timestamp()).decode()
+
+
+def step_of(seed: str, code: str, moment: datetime) -> int | None:
+    """Return the time step of a code, or None. It may be one step off, for slow typing and clocks (RFC 6238, 5.2)."""
+    totp, present = _totp(seed), int(moment.timestamp()) // STEP_SECONDS
+    steps = (present + 1, present, present - 1)
+    return next(
+        (step for step in steps if hmac.compare_digest(totp.generate(step * STEP_SECONDS), code.encode())), None
+    )
+
+
+def setup_address(seed: str, *, account: str, issuer: str) -> str:
+    """Return the ``otpauth`` address that apps read from a QR code."""
+    return _totp(seed).get_provisioning_uri(account, issuer)
+
+
+def recovery_hash(account_id: str, code: str) -> str:
+    """Return what is stored of a recovery code."""
+    return hashlib.sha256(f"{account_id}\0{code}".encode()).hexdigest()
+
+
+def _totp(seed: str) -> TOTP:
+    return TOTP(base64.b32decode(seed), DIGITS, SHA1(), STEP_SECONDS)  # noqa: S303 - many apps know only HMAC-SHA-1

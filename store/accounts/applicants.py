@@ -1,0 +1,34 @@
+"""Find pending registrations for a login, and change their passwords (rules 34 and 36)."""
+
+from __future__ import annotations
+
+from messages.message import normalise_address
+from store.accounts import sessions
+from store.contract import Conflict, Transaction
+from store.registration import registrations
+from store.registration.registrations import Registration
+
+
+async def by_address(tx: Transaction, email: str) -> Registration | None:
+    """Return the pending registration with this address, or None."""
+    row = await tx.row("applicants.by_address", email_key=normalise_address(email))
+    return None if row is None else await registrations.get(tx, row["registration_id"])
+
+
+async def get_for_update(tx: Transaction, registration_id: str) -> Registration | None:
+    """Return a pending registration, or None. No other transaction can change it until this one ends."""
+    row = await tx.row("applicants.hold", registration_id=registration_id)
+    return None if row is None else await registrations.get(tx, registration_id)
+
+
+async def set_password(tx: Transaction, registration_id: str, *, password_hash: str, replaces: str | None) -> None:
+    """Replace the hash of the password, and end the applicant's sessions.
+
+    Raises:
+        Conflict: The registration was decided, or another password was set, since the old one was read.
+    """
+    if not await tx.run(
+        "applicants.set_password", registration_id=registration_id, password_hash=password_hash, replaces=replaces
+    ):
+        raise Conflict("The registration changed at the same time.")
+    await sessions.end_all_of(tx, registration_id)

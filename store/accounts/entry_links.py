@@ -1,0 +1,57 @@
+"""Store the one-time links of people who cannot sign in (rule 121). Only the hash of a secret is stored (rule 38)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from messages.message import normalise_address
+from store.contract import Transaction, as_text
+from store.fields import read
+
+
+@dataclass(frozen=True, slots=True)
+class EntryLink:
+    """A link that still works."""
+
+    address_key: str
+    secret_hash: str
+
+
+async def count_requests(tx: Transaction, address: str, moment: datetime) -> int:
+    """Return how often an address asked for a link since a moment."""
+    row = await tx.row("entry_links.asked_since", address_key=normalise_address(address), moment=as_text(moment))
+    assert row is not None
+    return int(row["number"])
+
+
+async def insert(
+    tx: Transaction, link_id: str, address: str, secret_hash: str, *, now: datetime, expires_at: datetime
+) -> None:
+    """Store a new link. Earlier links of the address no longer work."""
+    key = normalise_address(address)
+    await tx.run("entry_links.replace", address_key=key)
+    await tx.run(
+        "entry_links.insert",
+        link_id=link_id,
+        address_key=key,
+        secret_hash=secret_hash,
+        requested_at=as_text(now),
+        expires_at=as_text(expires_at),
+    )
+
+
+async def get_open(tx: Transaction, link_id: str, now: datetime) -> EntryLink | None:
+    """Return the link, or None if it is unknown, used, replaced or too old."""
+    row = await tx.row("entry_links.open", link_id=link_id, now=as_text(now))
+    return None if row is None else read(EntryLink, row)
+
+
+async def use(tx: Transaction, link_id: str) -> bool:
+    """Mark a link as used. Return False if it was used or replaced before."""
+    return await tx.run("entry_links.use", link_id=link_id) == 1
+
+
+async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
+    """Delete some links from before a moment. Return how many; 0 means that none are left."""
+    return await tx.run("entry_links.forget_before", moment=as_text(moment), most=page)

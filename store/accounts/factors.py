@@ -1,0 +1,75 @@
+"""Store the second factors of accounts (rule 122). Hold the account with ``accounts.get_for_update`` before you change one."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from store.contract import Row, Transaction
+from store.fields import read, values_of
+from store.paging import paged
+
+
+@dataclass(frozen=True, slots=True)
+class Factor:
+    """The encrypted seed of an authenticator app, and the hashes of the unused recovery codes."""
+
+    account_id: str
+    seed: str = field(repr=False)
+    last_step: int
+    """The time step of the last code that was accepted."""
+    failures: int
+    """The number of wrong codes since then."""
+    recovery_hashes: tuple[str, ...] = field(repr=False)
+    added_at: datetime
+
+    @property
+    def key_id(self) -> str:
+        """Return the id of the sealing key to which the seed is encrypted."""
+        return self.seed.partition(".")[0]
+
+
+async def get(tx: Transaction, account_id: str) -> Factor | None:
+    """Return the second factor of an account, or None."""
+    row = await tx.row("factors.one", account_id=account_id)
+    return None if row is None else _factor(row)
+
+
+async def put(tx: Transaction, factor: Factor) -> None:
+    """Store a factor in place of the account's present one."""
+    await _write(tx, "factors.put", factor)
+
+
+async def set_use(tx: Transaction, factor: Factor) -> None:
+    """Store which codes are used up, and the failures."""
+    await _write(tx, "factors.set_use", factor)
+
+
+async def remove(tx: Transaction, account_id: str) -> bool:
+    """Delete the factor of an account. Return False if it has none."""
+    return await tx.run("factors.remove", account_id=account_id) == 1
+
+
+async def per_key(tx: Transaction) -> dict[str, int]:
+    """Return how many seeds each sealing key encrypts."""
+    return {row["key_id"]: int(row["number"]) for row in await tx.rows("factors.per_key")}
+
+
+async def with_key(tx: Transaction, key_id: str, *, page: int = 500) -> AsyncIterator[Sequence[Factor]]:
+    """Yield the factors whose seed this key encrypts, page by page."""
+    async for rows in paged(tx, "factors.with_key", page=page, after={"after": ("account_id", "")}, key_id=key_id):
+        yield [_factor(row) for row in rows]
+
+
+async def set_seed(tx: Transaction, factor: Factor, *, was: str) -> None:
+    """Store the seed in another encryption, unless the factor was replaced since it was read."""
+    await tx.run("factors.set_seed", **values_of("factors.set_seed", factor, was=was))
+
+
+async def _write(tx: Transaction, statement: str, factor: Factor) -> None:
+    await tx.run(statement, **values_of(statement, factor, recovery_hashes=" ".join(factor.recovery_hashes)))
+
+
+def _factor(row: Row) -> Factor:
+    return read(Factor, row, recovery_hashes=tuple(row["recovery_hashes"].split()))

@@ -1,0 +1,73 @@
+"""Store the sessions of portals (rule 120). Only the hash of a session's secret is stored (rule 38)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Literal
+
+from messages.message import normalise_address
+from store.contract import Transaction, as_text
+from store.fields import read, values_of
+
+Holder = Literal["account", "applicant", "link", "code"]
+"""``code``: the password of an account was right, and its second factor is still missing."""
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """One session. ``holder_id`` is the account or registration, and empty for the holder of a link."""
+
+    session_hash: str
+    holder: Holder
+    holder_id: str
+    address: str
+    seen_at: datetime
+    ends_at: datetime
+
+
+async def insert(tx: Transaction, session: Session) -> bool:
+    """Store a new session. Return False if another one has its hash."""
+    return await tx.run("sessions.insert", **values_of("sessions.insert", session)) == 1
+
+
+async def get(tx: Transaction, session_hash: str) -> Session | None:
+    """Return a session, also one whose time is over, or None."""
+    row = await tx.row("sessions.one", session_hash=session_hash)
+    return None if row is None else read(Session, row)
+
+
+async def save(tx: Transaction, session: Session) -> bool:
+    """Store the holder and the times of a session. Return False if it has ended."""
+    return await tx.run("sessions.save", **values_of("sessions.save", session)) == 1
+
+
+async def end(tx: Transaction, session_hash: str) -> None:
+    """End one session."""
+    await tx.run("sessions.end", session_hash=session_hash)
+
+
+async def end_all_of(tx: Transaction, holder_id: str, *, but: str = "") -> None:
+    """End the sessions of an account or registration, except the one with the hash ``but``."""
+    await tx.run("sessions.end_all_of", holder_id=holder_id, but=but)
+
+
+async def end_all(tx: Transaction) -> None:
+    """End every session."""
+    while await tx.run("sessions.forget_before", moment="9999", most=10_000):
+        pass
+
+
+async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
+    """Delete some sessions that ended before a moment. Return how many; 0 means that none are left."""
+    return await tx.run("sessions.forget_before", moment=as_text(moment), most=page)
+
+
+async def is_pharmacy_contact(tx: Transaction, address: str) -> bool:
+    """Return whether a dispenser names this address as its contact."""
+    return await tx.row("sessions.is_pharmacy_contact", address_key=normalise_address(address)) is not None
+
+
+async def has_tickets(tx: Transaction, address: str) -> bool:
+    """Return whether a ticket names this address as its requester."""
+    return await tx.row("sessions.has_tickets", address_key=normalise_address(address)) is not None
