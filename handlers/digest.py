@@ -37,12 +37,15 @@ class DigestContext(Context):
     """The context of a section. ``last_on`` is the day of the last digest."""
 
     last_on: date | None = None
+    includes_today: bool = False
+    """The e-mail leaves today's events for tomorrow. The list ``today`` shows them at once."""
 
     @property
     def since_last(self) -> tuple[datetime, datetime]:
         """Return the time since the last digest, up to today. Normally it is yesterday."""
         last_on = self.last_on or self.today - timedelta(days=1)
-        return self.policy.day_begins(last_on), self.policy.day_begins(self.today)
+        until_on = self.today + timedelta(days=1) if self.includes_today else self.today
+        return self.policy.day_begins(last_on), self.policy.day_begins(until_on)
 
     def days_since(self, moment: datetime) -> str:
         """Return the number of days since a moment: ``today``, ``1 day``, ``12 days``."""
@@ -69,21 +72,23 @@ class Section:
     to_do: str
     find: Find
     page: str
-    """The page that a row opens (``notifier.pages``). Then each row begins with the id of its page and a comma."""
+    """The page that a row opens (``notifier.pages``). Then each row begins with the id of its page and a comma or colon."""
     needs_you: bool
     """Whether the administrators must do something. The subject of the e-mail counts only these sections."""
+    is_listed: bool = True
+    """Whether the list ``today`` has the section too."""
 
 
 _registered: list[Section] = []
 
 
 def digest_section(
-    place: int, title: str, to_do: str, *, page: str = "", needs_you: bool = True
+    place: int, title: str, to_do: str, *, page: str = "", needs_you: bool = True, is_listed: bool = True
 ) -> Callable[[Find], Find]:
     """Add a section to the digest. The function finds its rows. Sections are sorted by place."""
 
     def register(find: Find) -> Find:
-        _registered.append(Section(place, title, to_do, find, page, needs_you))
+        _registered.append(Section(place, title, to_do, find, page, needs_you, is_listed))
         return find
 
     return register

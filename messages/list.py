@@ -8,15 +8,19 @@ from pydantic import Field, JsonValue, StringConstraints, model_validator
 
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
+from messages.lists.accounts import ListedAccount
 from messages.lists.investigators import ListedAgency, ListedCase
 from messages.lists.programme import ListedProgramme
 from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
+from messages.lists.today import TodaySection
 from messages.message import Day, Email, Line, Message, Moment, Reference, ShortLine, codes, person
 from messages.registration import Applicant
 from messages.rights import allow
 
 ListName = Literal[
+    "account",
+    "accounts",
     "agencies",
     "alerts",
     "cases",
@@ -35,6 +39,7 @@ ListName = Literal[
     "submissions",
     "terms",
     "tickets",
+    "today",
 ]
 PUBLIC_LISTS: Final = frozenset({"programme", "terms"})
 """The lists that need no reader."""
@@ -323,9 +328,10 @@ Item = (
     | DelegateLink
     | DueReview
     | EndedLink
-    | ListedProgramme
+    | ListedAccount
     | ListedAgency
     | ListedCase
+    | ListedProgramme
     | ListedRegistration
     | ListedTerms
     | ListedTicket
@@ -334,6 +340,7 @@ Item = (
     | PostedAlert
     | RaisedAlert
     | Submission
+    | TodaySection
 )
 
 

@@ -28,6 +28,8 @@ PAGES: Mapping[str, str] = MappingProxyType({
     "admin_ticket": "/admin/tickets/{number}",
     "admin_registration": "/admin/registrations/{reference}",
     "admin_conduct": "/admin/conduct/{reference}",
+    "admin_account": "/admin/accounts/{reference}",
+    "admin_requests": "/admin/requests",
     "admin_today": "/admin/today",
     "to_do": "/to-do",
     "verify": "/verify/{id}",

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from handlers.accounts.states import CREDENTIALS
-from handlers.digest import DigestContext, Rows, digest_section, rows_of
+from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
 from store.accounts import credentials, suspensions
 
 
-@digest_section(40, "Accounts that may no longer qualify", "Decide if each account stays open.")
+@digest_section(40, "Accounts that may no longer qualify", "Decide if each account stays open.", page="admin_account")
 async def eligibility_reports(context: DigestContext) -> Rows:
     """Return reported changes that may end an account's eligibility, oldest first (rule 22)."""
     return await rows_of(
@@ -20,6 +20,7 @@ async def eligibility_reports(context: DigestContext) -> Rows:
     41,
     "Accounts suspended because a credential expired",
     "Nothing to do, unless our records are wrong.",
+    page="admin_account",
     needs_you=False,
 )
 async def expired_credentials(context: DigestContext) -> Rows:
@@ -36,3 +37,18 @@ async def expired_credentials(context: DigestContext) -> Rows:
 async def unregistered_holders(context: DigestContext) -> Rows:
     """Return the numbers of valid CSP registrations whose holders have no account (rule 5)."""
     return await rows_of(credentials.unregistered_holders(context.tx, context.today), lambda one: one.number)
+
+
+@digest_section(
+    43,
+    "Changes that users reported",
+    "Nothing to do, unless a change affects who may have access.",
+    page="admin_account",
+    needs_you=False,
+)
+async def changes_reported(context: DigestContext) -> Rows:
+    """Return who changed which parts of their profile since the last digest, without the values (rules 22, 27)."""
+    changed = await suspensions.reported_changes(context.tx, *context.since_last)
+    return first_rows(
+        [f"{account_id}: {', '.join(fields).replace('_', ' ')}" for account_id, fields in changed.items()]
+    )

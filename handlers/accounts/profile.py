@@ -41,7 +41,7 @@ async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done
         raise ACCOUNT_UNKNOWN
     _check_open(account)
     await accounts.set_profile(context.tx, account, message)
-    changed = sorted(message.model_fields_set - {"account_id"})
+    changed = sorted(message.model_dump(exclude_none=True, exclude={"account_id"}))
     await record(context, account.account_id, "profile", "reported", "user", ", ".join(changed))
     why = None
     if message.employment in ("ended", "retired"):

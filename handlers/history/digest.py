@@ -19,7 +19,7 @@ from store.reviews import proposals
 _USERS_MAX, _GUESSES_MAX = 5, 20
 
 
-@digest_section(45, "Investigators' requests for histories", "Approve or deny each request.")
+@digest_section(45, "Investigators' requests for histories", "Approve or deny each request.", page="admin_requests")
 async def requests_waiting(context: DigestContext) -> Rows:
     """Return the investigators' requests that wait for a decision (rule 96)."""
     return await rows_of(
@@ -43,7 +43,7 @@ async def duplicates_found(context: DigestContext) -> Rows:
     return first_rows([f"{new:,} new, {waiting:,} waiting"] if new else [], new)
 
 
-@digest_section(52, "Unusual use of patients' histories", "Ask these users why they looked.")
+@digest_section(52, "Unusual use of patients' histories", "Ask these users why they looked.", page="admin_account")
 async def unusual_use(context: DigestContext) -> Rows:
     """Return each user with an unusual pattern since the last e-mail, and how often (rule 115)."""
     from_at, to_at = context.since_last

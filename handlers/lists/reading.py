@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final, TypedDict, TypeVar, Unpack
 
+from pydantic import JsonValue
+
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.deadlines import overdue_cover
 from handlers.history.answers import public_key
@@ -50,6 +52,10 @@ class ReadableList:
     states: tuple[str, ...] = ()
     """The values that ``state`` may have."""
     is_searchable: bool = False
+    values: Callable[[ListRequested], Mapping[str, Value]] | None = None
+    """Return further parameters of the query."""
+    is_slow: bool = False
+    """The list is read after the commit, in a read transaction, so that no writer waits. It must not name patients."""
 
 
 readable: dict[str, ReadableList] = {}
@@ -62,6 +68,8 @@ class Options(TypedDict, total=False):
     query: str | Callable[[ListRequested], str]
     states: tuple[str, ...]
     is_searchable: bool
+    values: Callable[[ListRequested], Mapping[str, Value]]
+    is_slow: bool
 
 
 def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: Unpack[Options]) -> Callable[[B], B]:
@@ -74,9 +82,9 @@ def oldest_first(owners: Owners, *, page: int, **options: Unpack[Options]) -> Ca
     return _register(owners, page, "", options)
 
 
-def computed(owners: Owners) -> Callable[[B], B]:
+def computed(owners: Owners, **options: Unpack[Options]) -> Callable[[B], B]:
     """Register a list of one page that has no query of its own. The function gets no rows."""
-    return _register(owners, 0, "", {})
+    return _register(owners, 0, "", options)
 
 
 def _register(owners: Owners, page: int, first: str | int, options: Options) -> Callable[[B], B]:
@@ -87,12 +95,22 @@ def _register(owners: Owners, page: int, first: str | int, options: Options) -> 
     return register
 
 
-@handles(ListRequested, only_reads=True)
-async def list_requested(context: HandlerContext[ListRequested]) -> Done:
-    """Return a page of a list to a user, encrypted (rules 60, 108)."""
+async def _sealed_page(context: AnyContext) -> Mapping[str, JsonValue]:
     key = public_key(context.message.answer_key)
     page = await _read(context)
-    return Done({"sealed": seal(page.model_dump_json(exclude_none=True), key)})
+    return {"sealed": seal(page.model_dump_json(exclude_none=True), key)}
+
+
+@handles(ListRequested, only_reads=True, private_answer=_sealed_page)
+async def list_requested(context: HandlerContext[ListRequested]) -> Done:
+    """Return a page of a list to a user, encrypted (rules 60, 108)."""
+    one = readable[context.message.list]
+    if not one.is_slow:
+        return Done(await _sealed_page(context))
+    public_key(context.message.answer_key)  # nothing can be refused after the commit
+    await one.owners(context)
+    _filters(one, context.message)
+    return Done()
 
 
 @handles(DispensationListRequested, only_reads=True)
@@ -120,6 +138,8 @@ async def _rows(context: AnyContext, one: ReadableList, owners: Sequence[str], f
     message = context.message
     query = one.query(message) if callable(one.query) else one.query or f"lists.{message.list}"
     values = {"most": one.page + 1, "after": _after(message.after, one.first), **filters, **_days(context)}
+    if one.values is not None:
+        values |= one.values(message)
     rows = [row for owner in owners for row in await context.tx.rows(query, owner=owner, **values)]
     if len(owners) > 1:
         rows.sort(key=lambda row: row["mark"], reverse=one.first != "")

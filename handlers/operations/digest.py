@@ -65,6 +65,7 @@ def _failure(one: Failure, context: DigestContext) -> str:
     "Heads of the audit trail",
     "Keep this e-mail. With this line, your system operator can prove that no older entry was removed or changed.",
     needs_you=False,
+    is_listed=False,
 )
 async def audit_heads(context: DigestContext) -> Rows:
     """Return the last hashes of the audit trail. On Mondays they are sent even if nothing waits."""

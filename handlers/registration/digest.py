@@ -43,7 +43,10 @@ digest_section(12, "Registrations waiting for a decision", _DECIDE, page="admin_
 
 
 @digest_section(
-    30, "Accounts missing from their agency's list", "Ask the agency. If the person has left, close the account."
+    30,
+    "Accounts missing from their agency's list",
+    "Ask the agency. If the person has left, close the account.",
+    page="admin_account",
 )
 async def delisted_accounts(context: DigestContext) -> Rows:
     """Return the accounts whose users are not on their agency's new list (rule 8)."""

@@ -18,7 +18,9 @@ async def alerts_posted(context: DigestContext) -> Rows:
     return await rows_of(pages, lambda alert: f"{alert.alert_id}, by {alert.author_id}")
 
 
-@digest_section(51, "Refused patient searches", "Talk to people with many refusals. Report suspected misuse.")
+@digest_section(
+    51, "Refused patient searches", "Talk to people with many refusals. Report suspected misuse.", page="admin_account"
+)
 async def queries_refused(context: DigestContext) -> Rows:
     """Return who was refused a patient's record since the last digest, why, and how often (rule 24)."""
     from_at, to_at = context.since_last

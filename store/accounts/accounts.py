@@ -142,6 +142,8 @@ async def set_profile(tx: Transaction, account: Account, message: AccountProfile
         job=message.job or "",
         employment=message.employment or "",
     )
+    if message.phone is not None:
+        await tx.run("accounts.set_phone", account_id=account.account_id, phone=message.phone)
 
 
 async def set_email(tx: Transaction, account_id: str, email: str) -> None:

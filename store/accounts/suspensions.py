@@ -69,6 +69,14 @@ async def record(tx: Transaction, account_id: str, change: Change) -> None:
     await tx.run("standing.record", **values_of("standing.record", change, account_id=account_id))
 
 
+async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:
+    """Return the fields that users changed between two moments, by account (rule 22)."""
+    changed: dict[str, set[str]] = {}
+    for row in await tx.rows("standing.reported_changes", since=as_text(since), until=as_text(until)):
+        changed.setdefault(row["account_id"], set()).update((row["reason"] or row["what"]).split(", "))
+    return {account_id: sorted(fields) for account_id, fields in changed.items()}
+
+
 async def report_eligibility(tx: Transaction, account_id: str, why: str, now: datetime) -> None:
     """Ask the administrators to check a reported change (rule 22)."""
     await tx.run("standing.report_eligibility", account_id=account_id, why=why, reported_at=as_text(now))

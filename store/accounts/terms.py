@@ -22,10 +22,9 @@ async def publish(
 ) -> bool:
     """Store a new version. Return False if it exists already."""
     values = values_of("terms.publish", version=version, effective_on=effective_on, published_at=now, published_by=by)
-    is_new = await tx.run("terms.publish", **values) == 1
-    if is_new and text is not None:
-        await tx.run("terms.add_text", version=version, text=text)
-    return is_new
+    if text is None:
+        return await tx.run("terms.publish", **values) == 1
+    return await tx.run("terms.publish_with_text", **values, text=text) == 1
 
 
 async def get(tx: Transaction, version: str) -> Terms | None:

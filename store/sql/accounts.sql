@@ -47,6 +47,9 @@ UPDATE accounts SET first_name = :first_name, last_name = :last_name,
     employment = CASE WHEN :employment = '' THEN employment ELSE :employment END
 WHERE account_id = :account_id
 
+-- name: set_phone
+UPDATE accounts SET phone = :phone WHERE account_id = :account_id
+
 -- name: set_email
 -- Rule 22. A unique index allows an address only one open account (rule 2).
 UPDATE accounts SET email = :email, email_key = :email_key WHERE account_id = :account_id

@@ -41,3 +41,8 @@ WHERE account_id = :account_id AND state = 'open'
 -- Open reports, oldest first, page by page.
 SELECT no, account_id, why, reported_at FROM eligibility_reports
 WHERE state = 'open' AND no > :after_no ORDER BY no LIMIT :most
+
+-- name: reported_changes
+-- Rule 22: What users changed in their accounts between two moments.
+SELECT account_id, what, reason FROM account_history
+WHERE actor = 'user' AND changed_at >= :since AND changed_at < :until AND what IN ('profile', 'email') ORDER BY changed_at, no

@@ -4,8 +4,10 @@ INSERT INTO terms (version, effective_on, published_at, published_by)
 VALUES (:version, :effective_on, :published_at, :published_by)
 ON CONFLICT (version) DO NOTHING
 
--- name: add_text
-UPDATE terms SET text = :text WHERE version = :version
+-- name: publish_with_text
+INSERT INTO terms (version, effective_on, published_at, published_by, text)
+VALUES (:version, :effective_on, :published_at, :published_by, :text)
+ON CONFLICT (version) DO NOTHING
 
 -- name: one
 SELECT version, effective_on FROM terms WHERE version = :version

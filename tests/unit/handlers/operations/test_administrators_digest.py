@@ -7,9 +7,11 @@ from datetime import date, timedelta
 import pytest
 
 from handlers.digest import ROWS_MAX, sections
+from messages.account import AccountProfileChanged
 from messages.mail import MailBounced
 from notifier.render import preview_of
 from store.operations import audit
+from tests.helpers.people import open_account
 from tests.helpers.pharmacy_files import dispensing, file, hand_in, register
 from tests.unit.handlers.bench import Bench
 
@@ -125,3 +127,13 @@ async def test_rule_11_every_section_says_what_to_do(bench: Bench) -> None:
 def test_every_section_has_its_own_heading_and_place() -> None:
     titles = [section.title for section in sections()]
     assert len(set(titles)) == len(titles) > 0
+
+
+async def test_rule_22_a_reported_change_is_listed_with_a_link_and_without_its_value(bench: Bench) -> None:
+    await open_account(bench.store, "REG-1")
+    await bench.send(AccountProfileChanged(account_id="REG-1", last_name="Okafor"))
+    await bench.sweep(bench.now.date() + timedelta(days=1), "administrators_digest")
+    assert bench.digest["Changes that users reported (1)"] == ["REG-1: last name"]
+    html = preview_of(bench.written[-1]).html
+    assert '/admin/accounts/REG-1"' in html
+    assert "Okafor" not in html

@@ -1,0 +1,93 @@
+"""Lists of accounts: one's own, and all of them for administrators (rules 20–22)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import date
+from typing import Final, get_args
+
+from handlers.accounts.states import NEXT, State
+from handlers.context import AnyContext
+from handlers.lists import owners
+from handlers.lists.reading import newest_first, shown
+from handlers.lists.word_patterns import word_patterns
+from handlers.outcomes import Refuse
+from messages.list import ListRequested
+from messages.lists.accounts import AccountChange, ListedAccount, ListedCredential, SuspensionCause
+from store.accounts import factors
+from store.accounts.credentials import normalise_number
+from store.contract import Row
+from store.registration import registrations
+
+_CHANGES_MAX: Final = 100
+_WORDS_MAX: Final = 4
+
+
+def _wanted(asked: ListRequested) -> Mapping[str, str]:
+    """Return the search as a number, and as the patterns of its words."""
+    search = (asked.search or "").strip()
+    patterns = word_patterns(search)
+    if len(patterns) > _WORDS_MAX or (search and not patterns):
+        raise Refuse("not_valid", f"Search for one to {_WORDS_MAX} words.", field="search")
+    patterns += [""] * (_WORDS_MAX - len(patterns))
+    words = {f"word_{place}": pattern for place, pattern in enumerate(patterns, 1)}
+    return {"typed": search, "number": normalise_number(search), **words}
+
+
+@newest_first(owners.account, page=1, query="lists_accounts.one", values=lambda asked: {"only": asked.reader or ""})
+async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAccount]:
+    """One's own profile, credentials, training and changes."""
+    return [await _account(context, row, is_for_staff=False) for row in rows]
+
+
+@newest_first(
+    owners.administrator,
+    page=20,
+    states=get_args(State),
+    is_searchable=True,
+    query=lambda asked: "lists_accounts.one" if asked.only else "lists_accounts.found",
+    values=_wanted,
+)
+async def accounts(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAccount]:
+    """All accounts, the newest first. `search` takes parts of a name or address, or a whole number."""
+    return [await _account(context, row, is_for_staff=True) for row in rows]
+
+
+async def _account(context: AnyContext, row: Row, *, is_for_staff: bool) -> ListedAccount:
+    tx, account_id = context.tx, row["account_id"]
+    registration = await registrations.get(tx, account_id)
+    standing = await tx.row("lists_accounts.standing", account_id=account_id)
+    assert registration is not None and standing is not None, "every account began as a registration"
+    is_suspended = row["state"] == "suspended"  # a closed account keeps the rows of its last suspension
+    causes = await tx.rows("lists_accounts.causes", account_id=account_id) if is_suspended else ()
+    decisions = [decision for decision, state in NEXT[row["state"]].items() if state is not None]
+    if is_suspended and all(one["cause"] != "administrator" for one in causes):
+        decisions.remove("reinstated")
+    credentials = await tx.rows("lists_accounts.credentials", account_id=account_id)
+    changes = await tx.rows("lists_accounts.changes", account_id=account_id, most=_CHANGES_MAX + 1)
+    role = context.programme.roles.find(row["role"])
+    return shown(
+        ListedAccount,
+        row,
+        registered_as=registration.name,
+        phone=row["phone"] or registration.applicant.phone,
+        npi=registration.applicant.npi,
+        **{name: row[name] or None for name in ("facility", "job", "employment")},
+        causes=[shown(SuspensionCause, one) for one in causes],
+        decisions=decisions if is_for_staff else (),
+        has_factor=await factors.get(tx, account_id) is not None,
+        in_question=standing["in_question"],
+        credentials=[_credential(one, context.today) for one in credentials],
+        needs_training=role is not None and role.training,
+        trained_on=standing["trained_on"],
+        changes=[shown(AccountChange, one, by=one["by"] if is_for_staff else None) for one in changes[:_CHANGES_MAX]],
+        has_older_changes=len(changes) > _CHANGES_MAX,
+    )
+
+
+def _credential(row: Row, today: date) -> ListedCredential:
+    if row["lapses_on"] is None:
+        return shown(ListedCredential, row, status="unknown")
+    lapses_on = date.fromisoformat(row["lapses_on"])
+    status = "valid" if lapses_on > today else "lapsed"
+    return shown(ListedCredential, row, status=status, lapses_on=None if lapses_on == date.max else lapses_on)

@@ -1,0 +1,49 @@
+-- name: one
+SELECT a.no AS mark, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.job, a.employment,
+    a.approved_at, a.password_expires_on
+FROM accounts AS a WHERE a.account_id = :only AND a.no < :after
+
+-- name: found sqlite
+-- Accounts with all the words in their address or name, also the name on the form, or with a number. The newest come first.
+SELECT a.no AS mark, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.job, a.employment,
+    a.approved_at, a.password_expires_on
+FROM (SELECT a.no, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.job, a.employment,
+    a.approved_at, a.password_expires_on,
+    a.first_name || ' ' || a.last_name || ' ' || a.email || ' ' || r.first_name || ' ' || r.last_name AS words
+    FROM accounts AS a CROSS JOIN registrations AS r WHERE r.registration_id = a.account_id) AS a
+WHERE a.no < :after AND :state IN ('', a.state) AND (
+    (words GLOB '*' || :word_1 || '*' AND words GLOB '*' || :word_2 || '*' AND words GLOB '*' || :word_3 || '*'
+        AND words GLOB '*' || :word_4 || '*')
+    OR a.account_id = :typed
+    OR a.account_id IN (SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'npi' = :number)
+    OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential IN ('csp', 'dea', 'license') AND number_key = :number))
+ORDER BY a.no DESC LIMIT :most
+
+-- name: found postgres
+SELECT a.no AS mark, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.job, a.employment,
+    a.approved_at, a.password_expires_on
+FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
+WHERE a.no < :after AND CAST(:state AS TEXT) IN ('', a.state) AND (
+    concat_ws(' ', a.first_name, a.last_name, a.email, r.first_name, r.last_name) ~ ALL (ARRAY[:word_1, :word_2, :word_3, :word_4])
+    OR a.account_id = :typed
+    OR a.account_id IN (SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'npi' = :number)
+    OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential IN ('csp', 'dea', 'license') AND number_key = :number))
+ORDER BY a.no DESC LIMIT :most
+
+-- name: standing
+SELECT (SELECT why FROM eligibility_reports WHERE account_id = :account_id AND state = 'open') AS in_question,
+    (SELECT trained_on FROM trainings WHERE registration_id = :account_id) AS trained_on
+FROM accounts WHERE account_id = :account_id
+
+-- name: causes
+SELECT cause, since_at, until_on FROM suspensions WHERE account_id = :account_id AND ended_at IS NULL ORDER BY cause
+
+-- name: credentials
+-- lapses_on is NULL if the licensing system has not reported the number.
+SELECT held.credential, held.number_key AS number, credentials.lapses_on FROM held_credentials AS held
+LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.number_key = held.number_key
+WHERE held.account_id = :account_id ORDER BY held.credential
+
+-- name: changes
+SELECT what, ground, actor AS "by", reason, changed_at AS "at" FROM account_history
+WHERE account_id = :account_id ORDER BY no DESC LIMIT :most
