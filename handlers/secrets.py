@@ -78,6 +78,18 @@ class SealingKey:
         contents = Contents(sender=sender, kind=kind, message_id=message_id, sealed_at=sealed_at, secret=secret)
         return self.encrypt(contents.model_dump_json())
 
+    def seal_repeatably(self, contents: Contents, seed: bytes) -> str:
+        """Seal a secret so that the same contents and seed always give the same box.
+
+        It is libsodium's sealed box. Only its one-time key is not random, but an HMAC of the contents under the seed.
+        So without the seed, nobody can test a guessed password against the box or against a digest of it.
+        """
+        text = contents.model_dump_json().encode()
+        once = PrivateKey(hmac.digest(seed, b"repeatable box\0" + text, "sha256"))
+        nonce = blake2b(bytes(once.public_key) + self.public_key, digest_size=Box.NONCE_SIZE).digest()
+        box = Box(once, PublicKey(self.public_key)).encrypt(text, nonce).ciphertext
+        return _as_field(self.key_id, bytes(once.public_key) + box)
+
     def encrypt(self, text: str) -> str:
         """Encrypt a text that only the workers can read."""
         return _as_field(self.key_id, self.seal_bytes(text.encode()))
@@ -149,15 +161,9 @@ class Vault:
         return key_id in self._keys
 
     def seal_repeatably(self, contents: Contents, key_id: str) -> str:
-        """Seal a secret so that the same contents and key always give the same box.
-
-        It is libsodium's sealed box. Only its one-time key is not random, but an HMAC of the contents under the private key.
-        So without the private key, nobody can test a guessed password against the box or against a digest of it.
-        """
-        key, text = self._keys[key_id], contents.model_dump_json().encode()
-        once = PrivateKey(hmac.digest(bytes(key), b"repeatable box\0" + text, "sha256"))
-        nonce = blake2b(bytes(once.public_key) + bytes(key.public_key), digest_size=Box.NONCE_SIZE).digest()
-        return _as_field(key_id, bytes(once.public_key) + Box(once, key.public_key).encrypt(text, nonce).ciphertext)
+        """Seal a secret so that the same contents and key always give the same box. The private key is the seed."""
+        key = self._keys[key_id]
+        return SealingKey(key_id, bytes(key.public_key)).seal_repeatably(contents, bytes(key))
 
     def seal_bytes(self, content: bytes) -> tuple[str, bytes]:
         """Seal any content with the newest key. Return the key's id and the box."""

@@ -13,6 +13,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "relay": ("processes:relay", "Send e-mails, events and answers. Retry waiting messages."),
         "scheduler": ("processes:scheduler", "Start each sweep at its time."),
         "web": ("processes:web", "Serve the console for operators, and metrics."),
+        "portal": ("portal:portal", "Serve the portal for applicants, users and administrators."),
         "console": ("web:console", "Print a link that opens the console, once."),
         "migrate": ("processes:migrate", "Create or update the tables of the database."),
         "sweep": ("processes:sweep", "Run one sweep now, for a date that was missed."),

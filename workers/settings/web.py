@@ -52,13 +52,37 @@ class WebSettings(BaseSettings):
         None,
         description="A PEM file with the certificate and its key. Without one, only this machine can use the entrance.",
     )
+    portal_listen: str = Field(
+        "",
+        description="The address on which `pmp portal` listens, such as 127.0.0.1:8480. If empty, there is no portal.",
+    )
+    portal_certificate: Path | None = Field(
+        None,
+        description="A PEM file with the certificate and its key. Without one, the portal needs a proxy on the same machine "
+        "that encrypts.",
+    )
+    portal_sealing_key: str = Field(
+        "",
+        pattern=r"^([A-Za-z0-9_-]{1,64} [A-Za-z0-9+/]{43}=)?$",
+        description="The id of the public sealing key, a space, and the key in base64, as `pmp keys public` names them. With "
+        "it, the portal needs no private key.",
+    )
+    portal_documents: Path = Field(
+        Path(".local/documents"),
+        description="The folder for the documents of applicants. All portal processes share it. It needs its own backup.",
+    )
+    portal_forms_per_minute: int = Field(
+        30,
+        ge=1,
+        description="How many public forms, such as sign-ins, one network address may send to each portal process.",
+    )
     health_listen: str = Field(
         "127.0.0.1:9464",
         description="The address for monitoring: /live, /ready and /metrics. Each process on a machine needs its own. If "
         "empty, there is none.",
     )
 
-    @field_validator("console_listen", "entrance_listen", "health_listen")
+    @field_validator("console_listen", "entrance_listen", "portal_listen", "health_listen")
     @classmethod
     def _is_host_and_port(cls, address: str) -> str:
         if address and not re.fullmatch(r"(\[[0-9a-fA-F:]+\]|[A-Za-z0-9.-]+):\d{1,5}", address):

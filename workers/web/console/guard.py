@@ -26,8 +26,9 @@ _ONLY_TLS = {"Strict-Transport-Security": "max-age=31536000"}
 class Guard:
     """Stands before the application."""
 
-    def __init__(self, app: ASGIApp, url: str = "") -> None:
+    def __init__(self, app: ASGIApp, url: str = "", what: str = "console") -> None:
         self._app = app
+        self._what = what
         self._host = urlsplit(url).netloc.lower()
         self._headers = HEADERS | (_ONLY_TLS if url.startswith("https:") else {})
 
@@ -48,7 +49,8 @@ class Guard:
         host = headers.get("host", "").lower()
         if host != self._host and not is_loopback(host):  # a page elsewhere may have pointed its own name at us
             return (
-                "The console does not answer under this name. Check PMP_CONSOLE_URL, and that a proxy keeps the name."
+                f"The {self._what} does not answer under this name. "
+                f"Check PMP_{self._what.upper()}_URL, and that a proxy keeps the name."
             )
         if method in ("GET", "HEAD"):
             return None

@@ -1,0 +1,88 @@
+"""Use and check pages in Chromium, by what a person sees."""
+
+from __future__ import annotations
+
+import base64
+import os
+import re
+from datetime import date
+from pathlib import Path
+
+from axe_playwright_python.async_playwright import Axe
+
+WIDE, NARROW = {"width": 1100, "height": 700}, {"width": 320, "height": 600}
+_CONTROLS = "a[href], button, input:not([type=hidden]), select, textarea, summary"
+_WATCH_FOCUS = """selector => {
+    const all = [...document.querySelectorAll(selector)].filter(one => one.checkVisibility());
+    const isSkipped = one => one.type === "radio" && all.some(other => other.name === one.name && other.seen);
+    document.addEventListener("focusin", ({target}) => target.seen = getComputedStyle(target).outlineStyle !== "none");
+    window.unreached = () => all.filter(one => !one.seen && !isSkipped(one)).map(one => one.outerHTML);
+    all[0].focus();
+    all[0].seen = true;
+    return all.length;
+}"""
+_pictures = []
+
+
+def _begins(text):
+    return re.compile(rf"^\s*{re.escape(text)}".replace("/", r"\/"))
+
+
+async def fill(page, answers):
+    """Answer by label: a text, a date, the label(s) of options, True, or a file as (name, bytes)."""
+    for label, answer in answers.items():
+        group = page.get_by_role("group", name=_begins(label)).and_(page.locator(".field"))
+        one = page.get_by_label(_begins(label)).filter(visible=True).first
+        if isinstance(answer, date):
+            for part in ("month", "day", "year"):
+                await group.first.get_by_label(part).fill(str(getattr(answer, part)))
+        elif await group.count():
+            for option in [answer] if isinstance(answer, str) else answer:
+                await group.first.get_by_label(_begins(option)).first.check()
+        elif isinstance(answer, bool):
+            await one.set_checked(answer)
+        elif isinstance(answer, tuple):
+            await one.set_input_files({"name": answer[0], "mimeType": "application/octet-stream", "buffer": answer[1]})
+        elif await one.evaluate("one => one.tagName") == "SELECT":
+            await one.select_option(label=answer)
+        else:
+            await one.fill(answer)
+
+
+async def press(page, name):
+    """Press Enter on a button or link, and wait for the next page. One in the page's own part comes first."""
+    for part in (page.locator("main"), page):
+        found = part.get_by_role("button", name=_begins(name)).or_(part.get_by_role("link", name=_begins(name)))
+        if await found.count():
+            break
+    async with page.expect_navigation():
+        await found.first.press("Enter")
+
+
+async def check(page):
+    """Check the page: axe finds nothing, wide and light or at 320 px and dark. Nothing overflows. Tab shows every control."""
+    for size, scheme in ((NARROW, "dark"), (WIDE, "light")):
+        await page.set_viewport_size(size)
+        await page.emulate_media(color_scheme=scheme)
+        if "PORTAL_SHEET" in os.environ:
+            _pictures.append(base64.b64encode(await page.screenshot(full_page=True)).decode())
+        found = (await Axe().run(page)).response["violations"]
+        assert [(one["id"], [node["html"] for node in one["nodes"]]) for one in found] == [], (page.url, scheme)
+        assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"
+    for _ in range(await page.evaluate(_WATCH_FOCUS, _CONTROLS) - 1):
+        await page.keyboard.press("Tab")
+    assert await page.evaluate("unreached()") == [], page.url
+
+
+async def write_sheets(opened):
+    """Put the pictures of ``check`` on sheets of four pages each, if PORTAL_SHEET names a file."""
+    while _pictures:
+        file, page = Path(os.environ["PORTAL_SHEET"]), await opened.new_page(viewport={"width": 1960, "height": 400})
+        shown, _pictures[:] = _pictures[:8], _pictures[8:]
+        images = "".join(
+            f'<img src="data:image/png;base64,{one}" width={(260, 680)[number % 2]} style="margin:6px;vertical-align:top">'
+            for number, one in enumerate(shown)
+        )
+        await page.set_content(f'<body style="background:#888">{images}')
+        write_sheets.number = getattr(write_sheets, "number", 0) + 1
+        await page.screenshot(path=file.with_stem(f"{file.stem}-{write_sheets.number}"), full_page=True)

@@ -1,0 +1,157 @@
+"""The real portal in front of the real handlers on SQLite, without broker or browser."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, replace
+from functools import cache, partial
+
+import httpx2
+
+from handlers.links import with_links_opened
+from handlers.secrets import Vault
+from messages.answer import Answer
+from messages.codec import Limits
+from messages.envelope import Envelope
+from messages.errors import BrokerAway
+from messages.message import GROUPS
+from notifier.folder import FolderTransport
+from tests.helpers.contexts import QUICK_HASHER
+from tests.helpers.databases import sqlite_store
+from tests.helpers.site import SEALING_KEY, Counted
+from tests.portal.people import Clock, People
+from tests.portal.reader import Reader
+from workers import factory
+from workers.client import Publisher
+from workers.consuming.attempt import Attempt
+from workers.consuming.deferred import DeferredProcessor
+from workers.consuming.processor import Processor
+from workers.portal.app import portal_app
+from workers.portal.cookies import SESSION, cookie_name
+from workers.portal.routing import sent_kinds
+from workers.portal.site import Site
+from workers.portal_role import portal_settings
+from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduling.scheduler import Scheduler
+from workers.sending.mail import MailSender
+from workers.settings import load_settings
+
+URL = "https://portal.example.org"
+
+
+class DirectPublisher(Publisher):
+    """Hand each message to the processor, and its answer back."""
+
+    def __init__(self, user, processor, counted):
+        super().__init__(f"amqp://{user}@unused/", app_id=user)
+        self._processor, self._counted = replace(processor, send_privately=self._deliver), counted
+        self.is_away = False
+        self.kinds = []
+
+    async def publish_body(
+        self, kind, body, *, content_type, message_id, content_encoding=None, file_name="", reply_to=None
+    ):
+        if self.is_away:
+            raise BrokerAway("RabbitMQ does not answer.")
+        self.kinds.append(kind)
+        now = self._processor.clock()
+        last = self._counted.number("SELECT coalesce(max(no), 0) FROM outbox")
+        envelope = Envelope(
+            message_id,
+            kind,
+            self.user,
+            body,
+            content_type,
+            content_encoding or "",
+            now,
+            reply_to=reply_to or "",
+            file_name=file_name,
+        )
+        await self._processor.process(Attempt([envelope], now))
+        answers = "SELECT facts FROM outbox WHERE channel = 'answer' AND no > ? AND facts ->> 'message_id' = ?"
+        for (answer,) in self._counted.rows(answers, last, message_id):
+            await self._deliver(envelope, answer)
+
+    async def _deliver(self, envelope, answer):
+        for waiting in self._answers.get(envelope.own_id, ()):
+            waiting.put_nowait(Answer.model_validate_json(answer))
+
+
+@dataclass(kw_only=True)
+class Portal(People):
+    app: object
+    broker: DirectPublisher
+    """The portal's connection. Set ``is_away``, or read which ``kinds`` it sent."""
+    processor: Processor
+    counted: Counted
+    clock: Clock
+    mail_sender: MailSender
+    stack: AsyncExitStack
+    tries = 1
+
+    @property
+    def store(self):
+        return self.processor.store
+
+    async def deliver(self):
+        while await DeferredProcessor(self.processor, 120).run_once() or await self.mail_sender.run_once():
+            pass
+
+    async def catch_up(self):
+        """Compute treatments and reviews from the records, and run the sweeps that are due."""
+        projection = TreatmentsProjection(self.store, self.processor.programme, self.clock, "test")
+        while not await projection.is_done():
+            await projection.run_once()
+        await Scheduler(self.store, self.processor.programme, self.clock, "test").run_due()
+
+    async def browser(self, person=None):
+        """Return a new browser, in which this person is signed in."""
+        client = httpx2.AsyncClient(
+            transport=httpx2.ASGITransport(self.app),
+            base_url=URL,
+            headers={"sec-fetch-site": "same-origin"},
+            follow_redirects=True,
+        )
+        if person is not None:
+            name = cookie_name(SESSION, self.site.settings)
+            client.cookies.set(name, await self.cookie_of(person), domain=client.base_url.host)
+        return Reader(await self.stack.enter_async_context(client))
+
+
+@cache
+def _renderer(url):
+    return factory.renderer_of(load_settings(portal_url=url))
+
+
+@asynccontextmanager
+async def portal_in(folder, **changed):
+    """Provide a portal. ``changed`` are settings, such as ``programme={"second_factor_required": True}``."""
+    settings = load_settings(**{
+        "portal_url": URL, "sealing_keys": {"k1": SEALING_KEY}, "portal_documents": folder / "documents",
+        "portal_forms_per_minute": 1000, "publishers": {"portal": sent_kinds(), "test": ("*",)},
+        "speaks_for": {"portal": GROUPS, "test": GROUPS},
+    } | changed | {"programme": {"second_factor_required": False} | changed.get("programme", {})})  # fmt: skip
+    vault = Vault(settings.private_keys(), hasher=QUICK_HASHER)
+    programme, clock, counted = (
+        replace(factory.programme_of(settings), vault=vault),
+        Clock(),
+        Counted(folder / "pmp.db"),
+    )
+    async with AsyncExitStack() as stack:
+        store = await stack.enter_async_context(sqlite_store(folder / "pmp.db"))
+        processor = Processor(store, programme, clock, stack.enter_context(ThreadPoolExecutor(1)), Limits())
+        site = Site(portal_settings(settings), DirectPublisher("portal", processor, counted), clock)
+        mail_sender = MailSender(
+            store,
+            _renderer(settings.portal_url),
+            FolderTransport(folder / "mail"),
+            clock,
+            "test",
+            120,
+            open_links=partial(with_links_opened, vault=vault),
+        )
+        yield Portal(
+            replace(site, publisher=DirectPublisher("test", processor, counted)), folder / "mail", app=portal_app(site),
+            broker=site.publisher, processor=processor, counted=counted, clock=clock, mail_sender=mail_sender, stack=stack,
+        )  # fmt: skip

@@ -1,0 +1,26 @@
+"""`pmp portal`: serve the pages for people."""
+
+from __future__ import annotations
+
+import logging
+
+from workers.cli.app import broker_url, site_settings
+from workers.cli.output import hint
+from workers.portal_role import run_portal
+from workers.runtime.process import run as run_to_end
+from workers.runtime.process import tune_interpreter
+
+
+def portal() -> None:
+    """Serve the portal on PMP_PORTAL_LISTEN. SIGTERM stops it.
+
+    It needs a broker user, the public sealing key and a folder for documents, but no database.
+    """
+    settings = site_settings(level=logging.INFO)
+    broker_url(settings)
+
+    def ready() -> None:
+        tune_interpreter()
+        hint(f"Ready: portal at {settings.portal_url}")
+
+    run_to_end(run_portal(settings, on_ready=ready))

@@ -1,0 +1,222 @@
+"""The kinds of fields in forms. Each reads its value from what was posted; ``templates/ui.html`` draws it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from datetime import date
+from typing import Any, ClassVar
+
+from workers.portal.posted import UNSHOWN, Posted, Upload
+from workers.portal.wording import size
+
+
+class Mistake(Exception):
+    """What was typed cannot be read. The text tells the user what to do."""
+
+
+@dataclass(frozen=True)
+class Field:
+    """One question. ``name`` is the field of the message, with dots for a part: ``patient.last_name``."""
+
+    widget: ClassVar[str]
+    name: str
+    label: str = ""
+    _: KW_ONLY
+    hint: str = ""
+    is_optional: bool = False
+    is_sent: bool = True
+    """False if only the page needs the value, such as a confirmation."""
+    errors: Mapping[str, str] = field(default_factory=dict)
+    """Sentences by code. A refusal with such a code appears at this field. ``missing`` is for an empty one."""
+
+    @property
+    def input_name(self) -> str:
+        """Return the name in the HTML form."""
+        return self.name
+
+    @property
+    def if_missing(self) -> str:
+        """Return the error for a required field without a value."""
+        return f"Fill in “{self.label}”."
+
+    def read(self, posted: Posted) -> Any:
+        """Return the value, or None if there is none.
+
+        Raises:
+            Mistake: it cannot be read.
+        """
+        return posted.get(self.input_name).replace("\r\n", "\n").strip() or None
+
+    def inputs(self, value: Any) -> list[tuple[str, str]]:
+        """Return what the inputs hold to show a value."""
+        return [(self.input_name, str(value))]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Text(Field):
+    """One line, or with ``rows`` several."""
+
+    widget = "text"
+    type: str = "text"
+    autocomplete: str = "off"
+    rows: int = 0
+    is_short: bool = False
+
+
+@dataclass(frozen=True)
+class Hidden(Field):
+    """A value that the page carries along. The user can change it, so the workers must check it."""
+
+    widget = "hidden"
+
+    @property
+    def if_missing(self) -> str:
+        """Return the error for a form that was changed."""
+        return "This form is incomplete. Open the page again."
+
+
+@dataclass(frozen=True, kw_only=True)
+class Password(Field):
+    """A secret. It is never shown again, and it is sealed when it is sent."""
+
+    widget = "password"
+    autocomplete: str = "current-password"
+
+    @property
+    def input_name(self) -> str:
+        """Return a name that marks the value as secret."""
+        return UNSHOWN + self.name
+
+    def read(self, posted: Posted) -> Any:
+        """Return the text with its spaces."""
+        text = posted.get(self.input_name)
+        if len(text.encode()) > 1024:  # a sealed box holds little more
+            raise Mistake(f"“{self.label}” is too long.")
+        return text or None
+
+
+@dataclass(frozen=True)
+class LinkSecret(Field):
+    """The secret after ``#`` in a link of an e-mail. The script fills it in. Without scripts, the user pastes the link."""
+
+    widget = "link"
+    label: str = "Link from the e-mail"
+
+    @property
+    def if_missing(self) -> str:
+        """Return the error for a missing link."""
+        return "Copy the whole link from the e-mail, and paste it here."
+
+    def read(self, posted: Posted) -> Any:
+        """Return the secret alone."""
+        secret = posted.get(self.name).strip().rpartition("#")[2]
+        if secret and not re.fullmatch(r"[\w-]{1,200}", secret, re.ASCII):
+            raise Mistake(self.if_missing)
+        return secret or None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Choice(Field):
+    """One of ``options`` (value → label), or with ``is_multiple`` a list of them. More than eight become a menu."""
+
+    widget = "choice"
+    options: Mapping[str, str]
+    hints: Mapping[str, str] = field(default_factory=dict)
+    is_multiple: bool = False
+
+    @property
+    def if_missing(self) -> str:
+        """Return the error if nothing is chosen."""
+        return f"Choose an answer for “{self.label}”."
+
+    def read(self, posted: Posted) -> Any:
+        """Return what was chosen. Anything that was not offered counts as nothing."""
+        chosen = [value for value in self.options if value in posted.texts.getlist(self.name)]
+        return (chosen if self.is_multiple else chosen[0]) if chosen else None
+
+    def inputs(self, value: Any) -> list[tuple[str, str]]:
+        """Return one input for each chosen value."""
+        return [(self.name, str(one)) for one in (value if self.is_multiple else [value])]
+
+
+@dataclass(frozen=True)
+class Checkbox(Field):
+    """A statement to confirm. Unless it is optional, the form needs it."""
+
+    widget = "checkbox"
+
+    @property
+    def if_missing(self) -> str:
+        """Return the error if the box is empty."""
+        return f"Check the box “{self.label}” to go on."
+
+    def read(self, posted: Posted) -> Any:
+        """Return True, or None."""
+        return bool(posted.get(self.name)) or None
+
+    def inputs(self, value: Any) -> list[tuple[str, str]]:
+        """Return the input if the box is checked."""
+        return [(self.name, "yes")] if value else []
+
+
+@dataclass(frozen=True, kw_only=True)
+class Date(Field):
+    """A date in three boxes: month, day and year."""
+
+    widget = "date"
+    hint: str = "For example, 4 28 1986"
+
+    def read(self, posted: Posted) -> Any:
+        """Return the date."""
+        month, day, year = (posted.get(f"{self.name}-{part}").strip() for part in ("month", "day", "year"))
+        if not (month or day or year):
+            return None
+        if not re.fullmatch(r"\d{1,2} \d{1,2} \d{4}", f"{month} {day} {year}", re.ASCII):
+            raise Mistake(f"“{self.label}” needs a month, a day and a year of four digits, in numbers.")
+        try:
+            return date(int(year), int(month), int(day))
+        except ValueError:
+            raise Mistake(f"“{self.label}” must be a real date.") from None
+
+    def inputs(self, value: Any) -> list[tuple[str, str]]:
+        """Return the three parts."""
+        return [(f"{self.name}-{part}", str(getattr(value, part))) for part in ("month", "day", "year")]
+
+
+@dataclass(frozen=True, kw_only=True)
+class File(Field):
+    """An upload. Put it last: what follows a file that is too large is not read. The page needs ``file_bytes_max`` too."""
+
+    widget = "file"
+    bytes_max: int
+    accept: str = ""
+    is_sent: bool = False
+
+    @property
+    def if_missing(self) -> str:
+        """Return the error if there is no file."""
+        return "Choose a file."
+
+    def read(self, posted: Posted) -> Upload | None:
+        """Return the file."""
+        upload = posted.files.get(self.name)
+        if posted.is_too_large or (upload is not None and len(upload.content) > self.bytes_max):
+            raise Mistake(f"The file is too large. It may have at most {size(self.bytes_max)}.")
+        if upload is not None and not upload.content:
+            raise Mistake("The file is empty. Choose another one.")
+        return upload
+
+
+@dataclass(frozen=True, slots=True, init=False)
+class Group:
+    """Fields under one heading."""
+
+    widget: ClassVar[str] = "group"
+    legend: str
+    fields: tuple[Field, ...]
+
+    def __init__(self, legend: str, *fields: Field) -> None:
+        object.__setattr__(self, "legend", legend)
+        object.__setattr__(self, "fields", fields)

@@ -1,0 +1,42 @@
+"""The templates of the portal and their filters."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from datetime import date, datetime
+from functools import cache
+
+from jinja2 import Environment, PackageLoader, StrictUndefined, pass_context
+from jinja2.runtime import Context
+from markupsafe import Markup, escape
+
+from workers.portal import wording
+
+
+@cache
+def templates() -> Environment:
+    """Return the environment. Everything is escaped, and a missing fact is an error."""
+    environment = Environment(
+        loader=PackageLoader("workers.portal"), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
+        lstrip_blocks=True, auto_reload=False,
+    )  # fmt: skip
+    environment.filters |= {"day": _day, "moment": _moment, "size": wording.size, "plain": wording.plain}
+    environment.filters["labeled"] = _labeled
+    return environment
+
+
+@pass_context
+def _day(context: Context, value: date) -> str:
+    return wording.day(value.astimezone(context["site"].zone) if isinstance(value, datetime) else value)
+
+
+@pass_context
+def _moment(context: Context, value: datetime) -> str:
+    return wording.moment(value, context["site"].zone)
+
+
+def _labeled(cells: Markup, columns: Sequence[str]) -> Markup:
+    """Give each cell of a row the name of its column, which a narrow screen shows above the value."""
+    names = iter(columns)
+    return Markup(re.sub(r"<td\b", lambda _: f'<td data-label="{escape(next(names, ""))}"', cells))  # noqa: S704 - it was markup
