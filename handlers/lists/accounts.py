@@ -56,8 +56,8 @@ async def accounts(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedA
 async def _account(context: AnyContext, row: Row, *, is_for_staff: bool) -> ListedAccount:
     tx, account_id = context.tx, row["account_id"]
     registration = await registrations.get(tx, account_id)
-    standing = await tx.row("lists_accounts.standing", account_id=account_id)
-    assert registration is not None and standing is not None, "every account began as a registration"
+    (standing,) = await tx.rows("lists_accounts.standing", account_id=account_id)
+    assert registration is not None, "every account began as a registration"
     is_suspended = row["state"] == "suspended"  # a closed account keeps the rows of its last suspension
     causes = await tx.rows("lists_accounts.causes", account_id=account_id) if is_suspended else ()
     decisions = [decision for decision, state in NEXT[row["state"]].items() if state is not None]
