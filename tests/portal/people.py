@@ -9,8 +9,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from hashlib import sha256
 
-from messages.session import session_hash
-
 from handlers.roles import standard_roles
 from messages.account import AccountLoginAttempted
 from messages.approval import (
@@ -24,6 +22,7 @@ from messages.approval import (
 from messages.identifiers import dea_is_valid, npi_is_valid
 from messages.list import ListRequested
 from messages.registration import RegistrationDocumentReceived, RegistrationEmailVerified, RegistrationSubmitted
+from messages.session import session_hash
 from notifier.folder import read_folder
 from workers.portal.cookies import BrowserSecret
 from workers.portal.sending import Sender

@@ -3,11 +3,11 @@
 from datetime import date
 
 import pytest
-from messages.session import SignedIn
 
 from messages.account import AccountSuspended, AccountTermsPublished
 from messages.delegate import DelegateUnlinked
 from messages.list import ListRequested
+from messages.session import SignedIn
 from messages.ticket import TicketAnswered, TicketOpened
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER

@@ -6,9 +6,8 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any, Final
 
-from messages.session import SignedIn
-
 from messages.message import Message
+from messages.session import SignedIn
 
 NAMED_BY_THE_FORM: Final = frozenset({
     "account.email_change_confirmed", "account.login_attempted", "account.password_reset",

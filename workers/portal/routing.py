@@ -10,10 +10,10 @@ from functools import cache
 from types import ModuleType
 from typing import Literal
 
-from messages.session import Right, SignedIn
 from starlette.responses import Response
 
 from messages.message import kinds
+from messages.session import Right, SignedIn
 from workers.portal import pages, visit
 from workers.portal.acting import STAFF
 from workers.portal.site import PortalSettings

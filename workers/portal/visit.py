@@ -9,7 +9,6 @@ from datetime import date, datetime
 from functools import cached_property
 from typing import Any, Protocol, TypeVar
 
-from messages.session import SessionChecked, SignedIn, session_hash
 from pydantic import BaseModel
 from pydantic_core import to_json
 from starlette.exceptions import HTTPException
@@ -20,6 +19,7 @@ from messages.answer import Answer
 from messages.errors import Invalid
 from messages.list import PUBLIC_LISTS, ListPage, ListRequested
 from messages.message import Message
+from messages.session import SessionChecked, SignedIn, session_hash
 from workers.portal.acting import NotAllowed, with_acting_person
 from workers.portal.cookies import NOTICE, SESSION, BrowserSecret, cookie_name, set_cookie
 from workers.portal.navigation import home_of, links_of

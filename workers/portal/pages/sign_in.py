@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from messages.session import SessionEnded
 from starlette.responses import Response
 
 from messages.account import AccountLoginAttempted
+from messages.session import SessionEnded
 from workers.portal.fields import Password, Text
 from workers.portal.forms import Form
 from workers.portal.routing import page
