@@ -82,10 +82,9 @@ class AccountLoginAttempted(FromAddress):
     can sign in, too (rule 120). ``code`` is for an account with a second factor (rule 122).
     """
 
-    rights = allow(address="login")
     refusals = codes(
         "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active",
-        "password_not_readable", "session_in_use", "wrong",
+        "password_not_readable", "session_in_use", "session_over", "wrong",
     )  # fmt: skip
     events = publishes("account.locked")
     returns = LoginResult
@@ -99,7 +98,6 @@ class AccountLoginAttempted(FromAddress):
 class AccountLoginSucceeded(FromAddress):
     """Someone logged in at a portal that checks passwords itself (rule 34)."""
 
-    rights = allow(address="login")
     refusals = codes(
         "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active", "wrong",
     )  # fmt: skip

@@ -256,7 +256,7 @@ class HistoryRequestsListed(Message):
 
     acted_by = person(requester="account_holders")
     rights = allow(requester="user")
-    refusals = codes("account_not_active", "not_an_administrator", "not_valid")
+    refusals = codes("account_not_active", "no_active_case", "not_an_administrator", "not_linked", "not_valid")
 
     requester: Reference
     is_waiting: bool = False

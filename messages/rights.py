@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import Final, Literal
 
 Standing = Literal[
-    "anyone", "login", "applicant", "applicant_or_user", "holder", "active_holder", "holder_by_address", "user",
+    "anyone", "applicant", "applicant_or_user", "holder", "active_holder", "holder_by_address", "user",
     "supervisor", "delegate", "reviewer", "investigator", "card_checker", "record_reader", "history_reader",
     "request_reader", "staff", "administrator", "programme_manager",
 ]  # fmt: skip
@@ -16,7 +16,6 @@ Standing = Literal[
 
 STANDINGS: Final[Mapping[Standing, str]] = MappingProxyType({
     "anyone": "anyone",
-    "login": "anyone who can log in",
     "applicant": "the applicant",
     "applicant_or_user": "the applicant, and after the approval only while the account is active",
     "holder": "the user of an active or suspended account",

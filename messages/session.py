@@ -136,7 +136,7 @@ class SessionLinkOpened(Message):
     about = "link_id"
     acted_by = person(link_id="anyone")
     rights = allow(link_id="anyone")
-    refusals = codes("link_not_valid", "session_in_use", "token_not_readable")
+    refusals = codes("link_not_valid", "session_in_use", "session_over", "token_not_readable")
     returns = SignedIn
     sample = f'{{"link_id": "9b1e", "token": "k1.{"A" * 96}", "session": "{session_hash("sample")}"}}'
 

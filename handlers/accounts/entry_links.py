@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from handlers.accounts.passwords import open_sealed
-from handlers.accounts.sessions import begin, check_unused, new_user
+from handlers.accounts.sessions import begin, check_still_running, check_unused, new_user
 from handlers.accounts.signed_in import is_named_administrator, reports_for_pharmacy
 from handlers.context import HandlerContext, PrepareContext
 from handlers.links import Link, hash_of, new_link
@@ -45,7 +45,7 @@ def hash_token(message: SessionLinkOpened, context: PrepareContext) -> str:
     return hash_of(open_sealed(message.token, "token", context).secret)
 
 
-@handles(SessionLinkOpened, prepare=hash_token)
+@handles(SessionLinkOpened, prepare=hash_token, check_repeat=check_still_running)
 async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     """Use up the link, and begin a session for its address (rule 121)."""
     message = context.message

@@ -6,15 +6,18 @@ or is asked for a code. Unknown addresses are counted and locked like known ones
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
+
+from pydantic import JsonValue
 
 from handlers.accounts.access import ACCOUNT_UNKNOWN
 from handlers.accounts.current_password import AddressState
 from handlers.accounts.factors import open_code, use_code
 from handlers.accounts.lockout import check_not_locked, count_failure, locked
 from handlers.accounts.passwords import CheckedPassword, check_password, warn_of_expiring_password
-from handlers.accounts.sessions import SESSION_OVER, begin, check_unused, new_user, running
+from handlers.accounts.sessions import SESSION_OVER, begin, check_still_running, check_unused, new_user, running
 from handlers.accounts.signed_in import terms_to_accept
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Defer, Done, Refuse
@@ -34,6 +37,7 @@ from store.contract import Conflict, Transaction
 from store.registration.registrations import Registration
 
 _WRONG = Refuse("wrong", "Address and password do not belong together.")
+_CODE_REQUIRED = Refuse("code_required", "The account has a second factor (rule 122).", field="code", is_kept=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +78,28 @@ def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Pr
     return Proof(compare_password(message, context), open_code(message.code, context))
 
 
-@handles(AccountLoginAttempted, prepare=prepare_login, read_first=read_address)
+async def check_repeated_login(context: AnyContext, first_result: Mapping[str, JsonValue]) -> None:
+    """Refuse a repeated login as a new one would be refused. No failure is counted: it was right when it was sent."""
+    message, prepared = context.message, context.prepared
+    until = await logins.locked_until(context.tx, message.address)
+    if until is not None and until > context.now:
+        raise locked(until)
+    if isinstance(prepared, Refuse):  # the password cannot be compared any more
+        raise prepared
+    if isinstance(prepared, Proof) and not prepared.password.is_right:
+        raise _WRONG
+    if (account_id := first_result.get("account_id")) is not None:  # an applicant has none
+        account = await accounts.by_address(context.tx, message.address)
+        if account is None or account.account_id != account_id:
+            raise _WRONG
+        _check_usable(context, account)
+        if message.code is None and await factors.get(context.tx, account.account_id) is not None:
+            raise _CODE_REQUIRED
+    if getattr(message, "session", None) is not None:
+        await check_still_running(context, first_result)
+
+
+@handles(AccountLoginAttempted, prepare=prepare_login, read_first=read_address, check_repeat=check_repeated_login)
 async def log_in(context: HandlerContext[AccountLoginAttempted, Proof]) -> Done:
     """Accept or refuse a login. The fourth wrong password locks the address for some time (rules 34, 35, 37)."""
     message, password = context.message, context.prepared.password
@@ -106,7 +131,7 @@ def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: P
     return open_code(message.code, context)
 
 
-@handles(AccountLoginSucceeded, prepare=prepare_code)
+@handles(AccountLoginSucceeded, prepare=prepare_code, check_repeat=check_repeated_login)
 async def accept_portal_login(context: HandlerContext[AccountLoginSucceeded, str | None]) -> Done:
     """Accept a login that a portal has checked, unless the address is locked or the password expired (rules 34, 37)."""
     address = context.message.address
@@ -126,18 +151,22 @@ async def count_portal_failure(context: HandlerContext[AccountLoginFailed]) -> D
     raise await count_failure(context, address, await accounts.by_address(context.tx, address), _WRONG)
 
 
-async def _admit(context: AnyContext, account: Account, code: str | None, session_hash: str | None) -> Done:
-    """Decide on a login whose password is right. The failures stay until the code is right, too."""
+def _check_usable(context: AnyContext, account: Account) -> None:
     if account.state != "active":
         raise Refuse("not_active", "The account is not active (rule 20).", is_kept=True)
     if context.today >= account.password_expires_on:
         text = "The password has expired; a reset gives a new one (rule 35)."
         raise Refuse("expired", text, is_kept=True, result={"expired_on": account.password_expires_on.isoformat()})
+
+
+async def _admit(context: AnyContext, account: Account, code: str | None, session_hash: str | None) -> Done:
+    """Decide on a login whose password is right. The failures stay until the code is right, too."""
+    _check_usable(context, account)
     if (factor := await factors.get(context.tx, account.account_id)) is not None:
         if code is None:
             if session_hash is not None:
                 await begin(context, session_hash, "code", account.account_id, account.email)
-            raise Refuse("code_required", "The account has a second factor (rule 122).", field="code", is_kept=True)
+            raise _CODE_REQUIRED
         await use_code(context, account, factor, code)
     if session_hash is None:
         return await _accept(context, account, None)
@@ -146,7 +175,7 @@ async def _admit(context: AnyContext, account: Account, code: str | None, sessio
     )
 
 
-@handles(SessionCodeEntered, prepare=prepare_code)
+@handles(SessionCodeEntered, prepare=prepare_code, check_repeat=check_still_running)
 async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
     """Complete a login whose password was right (rule 122)."""
     session_hash = context.message.session

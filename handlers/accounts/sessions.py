@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from handlers.accounts.signed_in import user_of
-from handlers.context import Context, HandlerContext
+from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from messages.session import SessionChecked, SessionEnded, SignedIn
@@ -56,6 +56,12 @@ async def new_user(context: Context, session: Session) -> SignedIn:
     user = await user_of(context, session, seconds_left(context, session))
     assert user is not None
     return user
+
+
+async def check_still_running(context: AnyContext, _: object) -> None:
+    """Refuse a repeated message that began a session, if that session is over."""
+    if await user_of(context, await running(context, context.message.session), 0) is None:
+        raise SESSION_OVER
 
 
 @handles(SessionChecked, only_reads=True)

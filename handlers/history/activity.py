@@ -9,9 +9,9 @@ from datetime import date, datetime
 from typing import Final
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, answer_again, public_key, sealed_answer
+from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.permission import Asker, are_own, check_question, reader_of
-from handlers.history.release import report_request, send_report
+from handlers.history.release import release_again, report_request, send_report
 from handlers.history.report import list_fills
 from handlers.history.requests import find_known, new_request, store
 from handlers.history.search import persons_of
@@ -41,7 +41,7 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
         new = replace(new_request(context, asker), subject=subject, reason=message.reason or "")
         known = await find_known(context, new)
         if known is not None:
-            return await answer_again(context, known)
+            return await release_again(context, asker, known)
         rows, first_day, complete_to = await _newest_days(context, numbers, asker.period)
         found = await dispensed_by(context.tx, rows, context.policy, context.today)
         found = shown_to(found, is_administrator=asker.sees == "administrator")

@@ -9,11 +9,11 @@ from typing import Final
 from handlers.accounts.access import active_account
 from handlers.context import AnyContext, HandlerContext
 from handlers.history.answers import answer, answer_again, public_key, report_ids, sealed_answer
-from handlers.history.permission import check_case, reader_of
 from handlers.history.release import note_release
 from handlers.history.requests import persons_to_choose
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
+from handlers.rights.patients import check_earlier_request
 from handlers.roles import Role
 from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, Period
 from messages.history_report import ListedRequest
@@ -24,7 +24,13 @@ from store.history.requests import Request
 _PAGE: Final = 50
 
 
-@handles(HistoryRequestsListed, private_answer=sealed_answer)
+async def check_repeated_list(context: AnyContext, _: object) -> None:
+    """Refuse to repeat what the search of one request found, if its link or case has ended."""
+    if context.message.only is not None:
+        await check_earlier_request(context, context.message.requester, context.message.only)
+
+
+@handles(HistoryRequestsListed, private_answer=sealed_answer, check_repeat=check_repeated_list)
 async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Done:
     """Return a page of the user's own requests, those of delegates, or all for administrators (rule 114)."""
     message = context.message
@@ -50,7 +56,7 @@ async def _one_request(context: HandlerContext[HistoryRequestsListed], request_i
         return await answer(context, "", "complete", requests=())
     (listed,) = await _with_names(context, [request])
     try:
-        await _check_may_still_see(context, request, role)
+        await check_earlier_request(context, account_id, request_id)
     except Refuse:  # what the user typed stays readable, but nothing that the search found
         return await answer(context, "", "complete", requests=(listed,))
     found = {
@@ -59,14 +65,6 @@ async def _one_request(context: HandlerContext[HistoryRequestsListed], request_i
         "patient_ids": request.patient_ids if request.audience == "treating" else (),
     }
     return await answer(context, "", "complete", record=request.record, requests=(listed.model_copy(update=found),))
-
-
-async def _check_may_still_see(context: AnyContext, request: Request, role: Role) -> None:
-    if not role.is_admin:
-        account_id = context.message.requester
-        supervisor = request.on_behalf_of if account_id == request.requester_id else ""
-        actor, sees = await reader_of(context, account_id, supervisor or None)
-        await check_case(context, actor, sees, request.case_number)
 
 
 async def _with_names(context: AnyContext, found: Sequence[Request]) -> tuple[ListedRequest, ...]:

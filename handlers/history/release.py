@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer
+from handlers.history.answers import answer, answer_again
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Done, Refuse
@@ -121,6 +121,15 @@ async def note_release(
         reason=reason,
     )
     await releases.insert(context.tx, release, patient_ids, now=context.now, seq=context.seq)
+
+
+async def release_again(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
+    """Answer a new message that repeats a request. The user gets the fills once more, so that is stored (rule 112)."""
+    outcome = await answer_again(context, request)  # it may refuse
+    reason = " ".join(filter(None, ("The same request was sent again.", getattr(context.message, "reason", None))))
+    released = await releases.patients(context.tx, request.request_id)
+    await note_release(context, request, released, asker.actor.account_id, asker.actor.role.name, reason)
+    return outcome
 
 
 async def _name_of(context: HandlerContext[Any], account_id: str) -> str:

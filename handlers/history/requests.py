@@ -9,9 +9,9 @@ from datetime import timedelta
 from typing import Any, Final
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, answer_again, public_key, sealed_answer
+from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.permission import Asker, check_may_ask, check_may_copy, reader_of
-from handlers.history.release import count_review, keys_without_fills, release
+from handlers.history.release import count_review, keys_without_fills, release, release_again
 from handlers.history.search import LISTED_MAX, Match, Search
 from handlers.names import all_words
 from handlers.outcomes import Done, Refuse
@@ -55,7 +55,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     request = known or await store(context, new)
     if asker.sees == "investigator":  # no search runs before the approval, so this answer tells nothing (rule 96)
         return Done({"request_id": request.request_id, "outcome": "deferred"})
-    return await (answer_again(context, known) if known else respond(context, asker, request))
+    return await (release_again(context, asker, known) if known else respond(context, asker, request))
 
 
 @handles(HistoryCopyRequested, private_answer=sealed_answer)
@@ -71,7 +71,7 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
         known = await find_known(context, new)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, None) from None
-    return await (answer_again(context, known) if known else respond(context, asker, await store(context, new)))
+    return await (release_again(context, asker, known) if known else respond(context, asker, await store(context, new)))
 
 
 async def respond(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:

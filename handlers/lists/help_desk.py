@@ -10,7 +10,7 @@ from handlers.help_desk.states import NEXT_OF_CASE, next_state
 from handlers.lists import owners
 from handlers.lists.reading import newest_first, oldest_first, shown
 from handlers.outcomes import Refuse
-from handlers.rights.subjects import own_accounts
+from handlers.rights.subjects import is_about
 from messages.list import ConductCase, ListedStep, ListedTicket, ListRequested
 from store.contract import Row
 from store.help_desk import tickets as stored
@@ -60,8 +60,12 @@ def _cases_query(asked: ListRequested) -> str:
 @oldest_first(owners.administrator, page=20, states=("open", "referred", "closed"), query=_cases_query)
 async def conduct_cases(context: AnyContext, rows: Sequence[Row]) -> Sequence[ConductCase]:
     """Misconduct cases without an outcome, or those of a `state`; never one about the reader."""
-    own = await own_accounts(context, context.message.administrator)
-    return [await _case(context, row) for row in rows if row["account_id"] not in own]
+    reader = context.message.administrator
+    return [
+        await _case(context, row)
+        for row in rows
+        if not await is_about(context, reader, row["account_id"], row["account_email"])
+    ]
 
 
 async def _for_staff(context: AnyContext, row: Row) -> ListedTicket:

@@ -19,7 +19,6 @@ Check = Callable[[AnyContext, str, str], Awaitable[object]]
 
 _CHECKS: Final[Mapping[Standing, Check | None]] = MappingProxyType({
     "anyone": None,
-    "login": None,
     "applicant": users.check_applicant,
     "applicant_or_user": users.check_applicant_or_user,
     "holder": users.check_holder,
@@ -48,21 +47,28 @@ async def check_rights(context: AnyContext) -> None:
         Defer: the account that the message needs does not exist yet.
     """
     message = context.message
+    try:
+        await check_person(context)
+    except Refuse as refusal:
+        if not message.rights.is_query:
+            raise
+        requester, supervisor = getattr(message, message.acting), getattr(message, "on_behalf_of", None)
+        raise await note_refusal(context, refusal, requester, supervisor) from None
+
+
+async def check_person(context: AnyContext) -> None:
+    """Check as ``check_rights`` does, but record no refusal."""
+    message = context.message
     rights, field = message.rights, message.acting
     person = getattr(message, field) if field else None
     if person is None:  # the sender acts itself, and `Publishers` has checked it
         return
-    try:
-        if rights.never_own == "registration":  # an applicant is seldom an administrator, and gets the clearer reason
-            await subjects.check_registration(context, person, field)
-        if (check := _CHECKS[rights.standings[field]]) is not None:
-            await check(context, person, field)
-        if rights.never_own in subjects.OF_ADMINISTRATORS:
-            await subjects.OF_ADMINISTRATORS[rights.never_own](context, person, field)
-    except Refuse as refusal:
-        if not rights.is_query:
-            raise
-        raise await note_refusal(context, refusal, person, getattr(message, "on_behalf_of", None)) from None
+    if rights.never_own == "registration":  # an applicant is seldom an administrator, and gets the clearer reason
+        await subjects.check_registration(context, person, field)
+    if (check := _CHECKS[rights.standings[field]]) is not None:
+        await check(context, person, field)
+    if rights.never_own in subjects.OF_ADMINISTRATORS:
+        await subjects.OF_ADMINISTRATORS[rights.never_own](context, person, field)
 
 
 def check_declaration(model: type[Message]) -> None:

@@ -73,7 +73,12 @@ async def check_history_reader(context: AnyContext, account_id: str, _: str) -> 
 async def check_request_reader(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who has lost the link or the case of an earlier request. The handler refuses those of others."""
     await active_account(context, account_id, field=field)
-    request = await requests.get(context.tx, context.message.request_id)
+    await check_earlier_request(context, account_id, context.message.request_id)
+
+
+async def check_earlier_request(context: AnyContext, account_id: str, request_id: str) -> None:
+    """Refuse if the user made this request, or it was made for the user, and its link or case has ended."""
+    request = await requests.get(context.tx, request_id)
     if request is not None and account_id in (request.requester_id, request.on_behalf_of):
         supervisor = request.on_behalf_of if account_id == request.requester_id else ""
         actor, sees = await reader_of(context, account_id, supervisor or None)

@@ -22,6 +22,18 @@ async def own_accounts(context: Context, address: str) -> frozenset[str]:
     return frozenset(one.account_id for one in await addresses.accounts_of(context.tx, address))
 
 
+async def is_about(context: Context, address: str, account_id: str | None, account_email: str | None) -> bool:
+    """Return whether a case that names this account or address is about the person with ``address``.
+
+    The address counts by itself, because an administrator may have no account.
+    """
+    own = await own_accounts(context, address)
+    if account_id in own or account_email is None:
+        return account_id in own
+    is_same = normalise_address(account_email) == normalise_address(address)
+    return is_same or not own.isdisjoint(await own_accounts(context, account_email))
+
+
 async def check_registration(context: AnyContext, address: str, field: str) -> None:
     """Refuse a decision on one's own registration (rule 6)."""
     registration = await registrations.get(context.tx, context.message.registration_id)
@@ -49,7 +61,7 @@ async def _check_account(context: AnyContext, address: str, field: str) -> None:
 
 
 async def _check_case(context: AnyContext, address: str, field: str) -> None:
-    if await conduct.account_of(context.tx, context.message.case_id) in await own_accounts(context, address):
+    if await is_about(context, address, *await conduct.reported_person(context.tx, context.message.case_id)):
         raise Refuse("own_case", "Nobody works on a case about themselves (rules 20, 25).", field=field)
 
 

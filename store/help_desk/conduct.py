@@ -75,10 +75,10 @@ async def get(tx: Transaction, case_id: str) -> Case | None:
     return None if row is None else read(Case, row)
 
 
-async def account_of(tx: Transaction, case_id: str) -> str | None:
-    """Return the account that a case is about. None if it names none, or if there is no such case."""
+async def reported_person(tx: Transaction, case_id: str) -> tuple[str | None, str | None]:
+    """Return the account and the address that a case is about. Each is None if it names none, or if there is no such case."""
     row = await tx.row("conduct.account", case_id=case_id)
-    return None if row is None else row["account_id"]
+    return (None, None) if row is None else (row["account_id"], row["account_email"])
 
 
 async def store_step(tx: Transaction, after: Case, step: Step, *, outcome: Finding | None = None) -> Case:

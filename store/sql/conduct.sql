@@ -14,7 +14,7 @@ UPDATE conduct_cases SET reference = :reference WHERE no = :no
 SELECT no, case_id, reference, what, state, revision, reported_at FROM conduct_cases WHERE case_id = :case_id
 
 -- name: account
-SELECT account_id FROM conduct_cases WHERE case_id = :case_id
+SELECT account_id, account_email FROM conduct_cases WHERE case_id = :case_id
 
 -- name: move
 -- The next step of a case. Changes 0 rows if another step was stored first. The first outcome stays.

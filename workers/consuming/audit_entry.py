@@ -35,5 +35,5 @@ def entry_of(
 def _record(envelope: Envelope, message: Message, outcome: str) -> str:
     record = message.record
     if isinstance(record, NamedPatient):  # the trail names no patient for a refused query (rule 24)
-        return key_of(record) if outcome == "done" else ""
+        return key_of(record) if outcome in ("done", "repeated") else ""
     return envelope.message_id if record is None else str(record)

@@ -14,13 +14,14 @@ from handlers.context import HandlerContext, Programme
 from handlers.kept_bodies import seal_body, shorten_body
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
 from handlers.registry import handlers
-from messages.answer import ANSWER_KIND
+from handlers.rights import repeats
+from messages.answer import ANSWER_KIND, Answer
 from messages.envelope import Envelope
 from messages.message import kinds
 from store.contract import Transaction, as_moment
 from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason
-from store.messaging.inbox import InboxOutcome
+from store.messaging.inbox import InboxOutcome, KnownMessage
 from store.messaging.outbox import OutgoingMessage
 from store.operations import audit
 from store.operations.audit import Change
@@ -95,6 +96,8 @@ class OutcomeWriter:
             await self._run_handler(one.envelope.kind, [(known.seq, one)])
             return
         self.summary.outcomes.append((one.envelope.kind, "duplicate"))
+        if known.state == "done" and not await self._may_repeat(known, one):
+            return
         if known.state == "waiting":
             row = await deferred.reason_to_wait(self.tx, known.seq)
             if row is not None:
@@ -115,6 +118,26 @@ class OutcomeWriter:
         await audit.append(self.tx, self._audit_entries, now=self.now, keys=self.programme.audit_keys)
         self.summary.has_new_work |= bool(self._outgoing)
         return self.summary
+
+    async def _may_repeat(self, known: KnownMessage, one: PreparedMessage) -> bool:
+        """Check and audit a repeated message whose answer gives access. Refuse it if the right has ended (rule 109).
+
+        The inbox keeps the first outcome, because that did take effect.
+        """
+        message = one.message
+        if message is None or not (handler := handlers()[message.kind]).gives_access(message):
+            return True
+        prepared = one.decision if isinstance(one.decision, Refuse) else one.prepared
+        context = self._context(known.seq, one._replace(prepared=prepared), self.tx)
+        first_result = Answer.model_validate_json(known.answer).result if known.answer else None
+        refusal = await repeats.refusal_of_repeat(context, first_result or {}, handler.check_repeat)
+        if refusal is None:
+            record = await repeats.record_of_repeat(context)
+            self._audit_entries.append(entry_of(one.envelope, message, "repeated", record=record))
+        else:
+            self._audit_entries.append(entry_of(one.envelope, message, f"repeat refused {refusal.code}"))
+            self._send_answer(known.seq, one.envelope, answers.rejected(one.envelope, "refused", refusal))
+        return refusal is None
 
     async def _handle_in_order(self, seq: int, one: PreparedMessage) -> None:
         """Run the handler, unless an earlier message waits for the same prerequisite. Then this one waits behind it."""
