@@ -250,6 +250,7 @@ class Question(Shown):
     question: str
     asked_at: Moment
     answer: str | None = None
+    is_open: bool = False
 
 
 class AskedSupervisor(LinkedPerson):

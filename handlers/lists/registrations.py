@@ -73,5 +73,8 @@ async def _listed(context: AnyContext, row: Row, *, is_for_administrator: bool) 
             shown(ListedDocument, one, lacks=(one["lacks"] or "").split(), **hidden)
             for one in await documents.listed(tx, registration_id)
         ],
-        questions=[shown(Question, one) for one in await stored.questions(tx, registration_id)],
+        questions=[
+            shown(Question, one, is_open=one["answered_at"] is None)
+            for one in await stored.questions(tx, registration_id)
+        ],
     )

@@ -63,4 +63,5 @@ WHERE registration_id = :registration_id AND answered_at IS NULL
 
 -- name: questions
 -- The questions to an applicant, with the answers, oldest first.
-SELECT question, asked_at, answer FROM registration_questions WHERE registration_id = :registration_id ORDER BY no
+SELECT question, asked_at, answer, answered_at FROM registration_questions
+WHERE registration_id = :registration_id ORDER BY no

@@ -103,3 +103,13 @@ async def test_a_health_record_system_gets_the_history(doctor: Client, site: Sit
     described = await doctor.send("/fhir/metadata", login="-")
     CapabilityStatement.model_validate(described.body)
     assert described.status == 200
+
+
+async def test_a_number_that_two_accounts_have_gets_no_history(doctor: Client, site: Site) -> None:
+    """Earlier releases approved such pairs."""
+    async with factory.open_store(site.settings()) as store:
+        await open_account(store, "EVE", npi="1234567893")
+    reply = await doctor.send(ASK, EXAMPLE.encode())
+    assert outcome(reply) == (200, "forbidden")
+    assert "Two accounts" in json.dumps(reply.body)
+    assert site.counted.rows("SELECT requester_id FROM history_requests WHERE state = 'complete'") == []
