@@ -1,0 +1,45 @@
+"""Sessions outlive a portal process, but not a suspension."""
+
+from playwright.async_api import expect
+
+from tests.portal.chromium import check, fill, press
+from tests.portal.people import ADMIN
+
+
+async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site):
+    doctor, admin = await site.person(), await site.person(ADMIN)
+    process, other_url = await site.another_portal()
+    hers = await site.browser()
+    await hers.goto(f"{other_url}/account")
+    await fill(hers, {"E-mail address": doctor.email, "Password": doctor.password})
+    await press(hers, "Sign in")
+    await expect(hers.get_by_role("heading", name="My account")).to_be_visible()
+    process.kill()
+    await hers.goto("/account")
+    await check(hers)
+    await press(hers, "Change your details")
+    await fill(hers, {"Job title": "Medical director"})
+    await check(hers)
+    await press(hers, "Save changes")
+
+    staff = await site.browser(admin)
+    await staff.goto("/")
+    await expect(staff.get_by_text(f"{doctor.name}: job")).to_be_visible()
+    await check(staff)
+    await press(staff, "Terms")
+    await check(staff)
+    await press(staff, "Accounts")
+    await fill(staff, {"Name, e-mail address or number": doctor.form["last_name"]})
+    await press(staff, "Search")
+    await check(staff)
+    await press(staff, doctor.name)
+    await press(staff, "Suspend account")
+    await fill(staff, {"Reason": "Broke the terms of use", "Explanation": "The password was shared."})
+    await check(staff)
+    await press(staff, "Suspend account")
+    await expect(staff.get_by_text("An administrator suspended this account")).to_be_visible()
+    await check(staff)
+
+    await press(hers, "Change your e-mail address")
+    await expect(hers.get_by_role("heading", name="Sign in")).to_be_visible()
+    assert "The password was shared." in (await site.mail(doctor.email, "account.suspended")).text

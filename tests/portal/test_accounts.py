@@ -1,0 +1,113 @@
+"""The pages about accounts, today's list and the terms."""
+
+from datetime import timedelta
+
+from tests.portal.people import ADMIN, OFFICER
+
+
+async def opened(browser, person):
+    await browser.open("/admin/accounts")
+    await browser.press("Search", {"Name, e-mail address or number": person.form["last_name"]})
+    return await browser.follow(person.name)
+
+
+async def test_each_decision_is_confirmed_takes_effect_once_and_stays_in_the_history(portal):
+    officer, admin = await portal.person(OFFICER, is_trained=False), await portal.person(ADMIN)
+    browser = await opened(await portal.browser(admin), officer)
+    home = browser.path
+    await browser.follow("Record training")
+    await browser.press("Record training", {"Day of the training": portal.today + timedelta(days=1)})
+    assert browser.error_at("Day of the training")
+    await browser.press("Record training", {"Day of the training": portal.today})
+    assert "Record training" not in browser.text
+
+    await browser.follow("Suspend account")
+    answers = {"Reason": "Broke the terms", "Explanation": "Shared <b>a</b> password.", "Day on which": portal.today}
+    await browser.press("Suspend account", answers)
+    assert (bool(browser.error_at("Day on which")), browser.value("Explanation")) == (True, answers["Explanation"])
+    click = browser.filled("Suspend account", {"Day on which": portal.today + timedelta(days=3)})
+    await browser.send(click)
+    await browser.send(click)
+    assert (browser.path, browser.text.count(answers["Explanation"])) == (home, 1)
+
+    for label, reason, notice in (
+        ("Reinstate account", None, "account.reinstated"),
+        ("Deactivate account", "Left the profession", "account.deactivated"),
+        ("Revoke access", "Another reason", "account.revoked"),
+    ):
+        await browser.follow(label)
+        await browser.press(label, reason and {"Reason": reason})
+        assert (browser.path, label in browser.text) == (home, False)
+        await portal.mail(officer.email, notice)
+    assert (await browser.open(f"{home}/suspend")).path == home
+    assert "Suspend account" not in (await opened(browser, admin)).text
+
+
+async def test_bad_searches_and_unknown_addresses_are_explained_and_others_are_refused(portal):
+    doctor = await portal.person()
+    browser = await portal.browser(await portal.person(ADMIN))
+    await browser.open("/admin/accounts")
+    for search in ("a b c d e", "x" * 201):
+        await browser.press("Search", {"Name": search})
+        assert (bool(browser.error_at("Name")), browser.value("Name")) == (True, search)
+    assert doctor.name in (await browser.press("Search", {"Name": doctor.form["dea_number"]})).text
+    assert "No account matches" in (await browser.press("Search", {"Show": "Revoked"})).text
+    for path in ("/admin/accounts/nobody", f"/admin/accounts/{doctor.id}/promote"):
+        assert (await browser.open(path)).status == 404
+    other = await portal.browser(doctor)
+    for path in ("today", "accounts", f"accounts/{doctor.id}", f"accounts/{doctor.id}/reinstate", "terms", "terms/new"):
+        assert (await other.open(f"/admin/{path}")).status == 403
+
+
+async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
+    doctor = await portal.person()
+    own, staff = await portal.browser(doctor), await portal.browser(await portal.person(ADMIN))
+    assert "Nothing waits" in (await staff.open("/admin/today")).text
+    await own.open("/account/details")
+    await own.press("Save changes", {"Phone number": "call me", "Last name": "Okafor"})
+    assert (bool(own.error_at("Phone number")), own.value("Last name")) == (True, "Okafor")
+    await own.press("Save changes", {"Phone number": "860-555-0142"})
+    assert "860-555-0142" in own.text
+    assert "Robin Okafor: last name, phone " in (await staff.open("/admin/today")).text + " "
+    await own.follow("Report a change in employment")
+    await own.press("Report this change", {"What is true now?": "I have retired"})
+    await staff.open("/admin/today")
+    await staff.follow("Robin Okafor")
+    assert "they have retired" in staff.text
+    await staff.follow("Keep account open")
+    await staff.press("Keep account open")
+    assert "Nothing waits" in (await staff.open("/admin/today")).text
+
+
+async def test_a_new_address_needs_the_password_and_its_link_works_once(portal):
+    doctor = await portal.person()
+    browser = await portal.browser(doctor)
+    await browser.open("/account/email")
+    await browser.press("Send the link", {"New e-mail address": "new@example.org", "Current password": "Wrong-2026!"})
+    assert browser.error_at("Current password")
+    await browser.press("Send the link", {"Current password": doctor.password})
+    link, other = await portal.link("new@example.org"), await portal.browser()
+    for path in ("/sign-in", "/confirm-address/"):
+        await other.open(link)
+        await other.press("Confirm this address", {"Link from the e-mail": link})
+        assert other.path.startswith(path)
+    assert "already used" in other.errors[0]
+    doctor.email = "new@example.org"
+    assert doctor.email in (await (await portal.browser(doctor)).open("/account")).text
+
+
+async def test_terms_are_published_after_a_confirmation_and_only_once(portal):
+    browser = await portal.browser(await portal.person(ADMIN))
+    answers = {
+        "Name of the version": "2099/1",
+        "Day on which": portal.today + timedelta(days=9),
+        "Text": "Be <i>fair</i>.",
+    }
+    await browser.open("/admin/terms/new")
+    assert (await browser.press("Publish these terms", answers)).error_at("I have checked")
+    await browser.press("Publish these terms", {"I have checked": True})
+    assert "Coming" in browser.text
+    assert answers["Text"] in browser.text
+    await browser.open("/admin/terms/new")
+    await browser.press("Publish these terms", answers | {"I have checked": True})
+    assert "already published" in browser.error_at("Name of the version")
