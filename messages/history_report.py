@@ -287,8 +287,9 @@ class ListedRequest(Shown):
     """Say who asked for which patient's history, why, and what came of it.
 
     ``subject`` is the prescriber or pharmacy, if the request was for their fills. Only a request that was selected with ``only``
-    has the last three fields: the ``persons`` whom its requester can choose now, the ids of its reports, oldest first, and for
-    those who treat patients the ``patient_ids`` that ``patient.alert_posted`` takes.
+    has the last four fields: the ``persons`` whom its requester can choose now, the ids of its reports, oldest first, and for
+    those who treat patients the ``patient_ids`` that ``patient.alert_posted`` takes. ``advice`` is the ``text`` of the last
+    answer, if that warned of something.
     """
 
     no: int
@@ -308,6 +309,7 @@ class ListedRequest(Shown):
     persons: tuple[ListedPerson, ...] | None = None
     report_ids: tuple[str, ...] | None = None
     patient_ids: tuple[str, ...] | None = None
+    advice: str | None = None
 
 
 class ProposedPerson(ReportedPatient):
@@ -354,6 +356,8 @@ class HistoryAnswer(Shown):
     """The animal that was searched for in vain, or whose report this is. A report without fills does not say so itself."""
     requests: tuple[ListedRequest, ...] | None = None
     """A page of requests, newest first."""
+    next: int | None = None
+    """The value of ``before`` for the next page of requests. The last page has none."""
     proposals: tuple[Proposal, ...] | None = None
     """A page of proposals to merge patients, newest first."""
     card: Literal["valid", "not valid"] | None = None

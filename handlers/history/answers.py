@@ -63,14 +63,13 @@ async def answer_again(
     return await _keep(context, request.request_id, written, request.record)
 
 
-async def report_ids(context: HandlerContext[Any], request: Request) -> tuple[str, ...]:
-    """Return the ids of a request's reports that can still be opened, oldest first."""
+async def stored_answers(context: HandlerContext[Any], request: Request) -> list[dict[str, Any]]:
+    """Return the answers to a request that can still be opened, oldest first."""
     found = []
     for copy in await requests.copies(context.tx, request.request_id):
         with suppress(Misconfigured):
-            if report := json.loads(open_copy(copy, context.programme.report_keys)).get("report"):
-                found.append(report["report_id"])
-    return tuple(dict.fromkeys(found))
+            found.append(json.loads(open_copy(copy, context.programme.report_keys)))
+    return found
 
 
 def _chosen(copies: Sequence[Copy], keys: Mapping[str, bytes], report_id: str | None) -> str:

@@ -8,9 +8,9 @@ from typing import Final
 
 from handlers.accounts.access import active_account
 from handlers.context import AnyContext, HandlerContext
-from handlers.history.answers import answer, answer_again, public_key, report_ids, sealed_answer
+from handlers.history.answers import answer, answer_again, public_key, sealed_answer, stored_answers
 from handlers.history.release import note_release
-from handlers.history.requests import persons_to_choose
+from handlers.history.requests import persons_to_choose, warning_in
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.rights.patients import check_earlier_request
@@ -38,14 +38,18 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     role = await _role_of(context, message.requester)
     if message.only is not None:
         return await _one_request(context, message.only, role)
+    following = None
     if message.is_waiting:
         if not role.is_admin:
             raise Refuse("not_an_administrator", "Only administrators decide on requests.", field="is_waiting")
         found = [one async for page in requests.waiting(context.tx, page=_PAGE) for one in page]
     else:
         account_id = "" if role.is_admin else message.requester
-        found = [*await requests.listed(context.tx, account_id, before=message.before or sys.maxsize, most=_PAGE)]
-    return await answer(context, "", "complete", requests=await _with_names(context, found))
+        found = [*await requests.listed(context.tx, account_id, before=message.before or sys.maxsize, most=_PAGE + 1)]
+        if len(found) > _PAGE:
+            del found[_PAGE:]
+            following = found[-1].no
+    return await answer(context, "", "complete", requests=await _with_names(context, found), next=following)
 
 
 async def _one_request(context: HandlerContext[HistoryRequestsListed], request_id: str, role: Role) -> Done:
@@ -59,9 +63,11 @@ async def _one_request(context: HandlerContext[HistoryRequestsListed], request_i
         await check_earlier_request(context, account_id, request_id)
     except Refuse:  # what the user typed stays readable, but nothing that the search found
         return await answer(context, "", "complete", requests=(listed,))
+    given = await stored_answers(context, request)
     found = {
         "persons": persons_to_choose(context, request) if account_id == request.requester_id else (),
-        "report_ids": await report_ids(context, request),
+        "report_ids": tuple(dict.fromkeys(one["report"]["report_id"] for one in given if "report" in one)),
+        "advice": warning_in(given[-1].get("text")) if given else None,
         "patient_ids": request.patient_ids if request.audience == "treating" else (),
     }
     return await answer(context, "", "complete", record=request.record, requests=(listed.model_copy(update=found),))

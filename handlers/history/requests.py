@@ -194,6 +194,11 @@ def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[L
     return tuple(one for patient_id, one in listed.items() if patient_id not in request.patient_ids)
 
 
+def warning_in(text: str | None) -> str | None:
+    """Return the text of an answer if it says more than the outcome does."""
+    return None if text in (_ADVICE["choose"], _ADVICE["no-data"], _ADVICE["no-animal"]) else text
+
+
 def _is_list_open(context: HandlerContext[Any], request: Request) -> bool:
     is_open = request.state == "choose" or (request.state == "complete" and request.audience in _SEE_SIMILAR)
     age = context.now - (request.answered_at or request.asked_at)

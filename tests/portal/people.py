@@ -131,7 +131,12 @@ class People:
 
     async def person(self, role=PRESCRIBER, *, supervisor=None, is_trained=True, **form):
         """Open an account of any role. A delegate needs a supervisor."""
-        person, needs = await self.applicant(role, supervisor=supervisor, **form), standard_roles().named(role)
+        person = await self.applicant(role, supervisor=supervisor, **form)
+        return await self.approve(person, supervisor=supervisor, is_trained=is_trained)
+
+    async def approve(self, person, *, supervisor=None, is_trained=True):
+        """Bring all that a registration lacks, and approve it."""
+        needs = standard_roles().named(person.role)
         about, by = {"registration_id": person.id}, {"administrator": ADMINISTRATOR}
         for document in ("identity_form", "photo_id") if needs.documents else ():
             await self.does(

@@ -211,12 +211,14 @@ class File(Field):
 
 @dataclass(frozen=True, slots=True, init=False)
 class Group:
-    """Fields under one heading."""
+    """Fields under one heading. A folded group is closed until it has a value or an error."""
 
     widget: ClassVar[str] = "group"
     legend: str
     fields: tuple[Field, ...]
+    is_folded: bool
 
-    def __init__(self, legend: str, *fields: Field) -> None:
+    def __init__(self, legend: str, *fields: Field, is_folded: bool = False) -> None:
+        object.__setattr__(self, "is_folded", is_folded)
         object.__setattr__(self, "legend", legend)
         object.__setattr__(self, "fields", fields)

@@ -51,10 +51,19 @@ class Form:
             self.typed = visit.posted.texts
             self._read()
         else:
-            given = [(one, (initial or {}).get(one.name)) for one in self.fields.values()]
-            self.typed = ImmutableMultiDict(
-                [pair for one, value in given if value is not None for pair in one.inputs(value)]
-            )
+            self.show(initial or {})
+
+    def show(self, values: Mapping[str, Any]) -> None:
+        """Show these values, by the names of the fields, in place of what was typed."""
+        given = [(one, values.get(one.name)) for one in self.fields.values()]
+        self.typed = ImmutableMultiDict(
+            [pair for one, value in given if value is not None for pair in one.inputs(value)]
+        )
+
+    def is_used(self, group: Group) -> bool:
+        """Return whether a field of the group has a value or an error."""
+        filled = {name.partition("-")[0] for name, value in self.typed.multi_items() if value}
+        return any(one.name in filled or one.name in self.errors for one in group.fields)
 
     @property
     def is_valid(self) -> bool:

@@ -75,7 +75,9 @@ class Sender:
             BrokerAway: there is no answer. The message may still take effect.
         """
         self._sent[model.kind] += 1
-        message_id = self.new_id(f"{model.kind} {self._sent[model.kind]}")
+        # A user who goes back and changes a search asks a new question.
+        question = to_json(fields).decode() if "answer_key" in model.model_fields else ""
+        message_id = self.new_id(f"{model.kind} {self._sent[model.kind]}{question}")
         body = {name: value for name, value in fields.items() if value is not None}
         body |= {name: self._seal(body[name], model, message_id) for name in sealed_fields(model) & body.keys()}
         key = self._answer_key(message_id) if "answer_key" in model.model_fields else None

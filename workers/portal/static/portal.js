@@ -12,6 +12,11 @@ if (link) {
   link.hidden = input.value !== "" && !link.classList.contains("wrong");
 }
 
+for (const button of document.querySelectorAll("[data-print]")) {
+  button.hidden = false;
+  button.addEventListener("click", () => print());
+}
+
 const warning = document.getElementById("time-out");
 if (warning) {
   const WARNING_MS = 120_000;

@@ -21,6 +21,12 @@ HEADERS: Final = {
     "Cross-Origin-Opener-Policy": "same-origin",
 }
 _ONLY_TLS = {"Strict-Transport-Security": "max-age=31536000"}
+_POLICY: Final = "Content-Security-Policy"
+
+
+def policy_with_style(nonce: str) -> dict[str, str]:
+    """Return the header for a page that has one style element of its own."""
+    return {_POLICY: HEADERS[_POLICY].replace("style-src 'self'", f"style-src 'self' 'nonce-{nonce}'")}
 
 
 class Guard:
@@ -37,7 +43,8 @@ class Guard:
 
         async def send_safely(message: Message) -> None:
             if message["type"] == "http.response.start":
-                MutableHeaders(scope=message).update(self._headers)
+                headers = MutableHeaders(scope=message)
+                headers.update(self._headers | ({_POLICY: headers[_POLICY]} if _POLICY in headers else {}))
             await send(message)
 
         why = self._why_refused(scope["method"], Headers(scope=scope))

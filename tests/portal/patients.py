@@ -1,0 +1,40 @@
+"""Make up patients with fills, and the answers that find them."""
+
+import secrets
+from datetime import date, timedelta
+
+from messages.dispensation import DispensationRecordSubmitted
+from tests.helpers.records import record
+from tests.portal.people import made_up
+
+BORN_ON = date(1971, 3, 9)
+
+
+def new_last_name():
+    return made_up().form["last_name"]
+
+
+async def fills(site, doctor, first_name, last_name, days_ago=(5,), *, patient=None, **fields):
+    """Report a fill of 30 days for each of these days. The drug is one of the examples."""
+    facts = {"first_name": first_name.upper(), "last_name": last_name.upper(), "date_of_birth": BORN_ON.isoformat()}
+    prescriber = {
+        "dea": doctor.form["dea_number"],
+        "last_name": doctor.form["last_name"].upper(),
+        "first_name": "ROBIN",
+    }
+    for days in days_ago:
+        body = record(
+            str(secrets.randbelow(10**9)), filled_on=site.today - timedelta(days=days), patient=facts | (patient or {}),
+            prescriber=prescriber, **{"product_id": "00406051201"} | fields,
+        )  # fmt: skip
+        await site.does(DispensationRecordSubmitted, **body)
+
+
+def asking(first_name, last_name):
+    """Return the answers to the search form."""
+    return {
+        "First name": first_name,
+        "Last name": last_name,
+        "Date of birth": BORN_ON,
+        "This is a current patient": True,
+    }

@@ -1,0 +1,259 @@
+"""The pages of prescribers, pharmacists, veterinarians and delegates."""
+
+import re
+from datetime import date
+
+import pytest
+
+from messages.account import AccountDeactivated
+from messages.delegate import DelegateLinked, DelegateUnlinked
+from messages.history import HistoryRequestDecided, HistoryRequested
+from messages.review import ReviewCaseOpened
+from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, know_drugs
+from tests.portal.in_process import portal_in
+from tests.portal.patients import BORN_ON, asking, fills
+from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
+
+MARIA = asking("Maria", "Quillfeather")
+
+
+async def treats_maria(portal, days_ago=(5,), **fields):
+    await know_drugs(portal.store)
+    doctor = await portal.person()
+    await fills(portal, doctor, "Maria", "Quillfeather", days_ago, **{"product_id": OPIOID} | fields)
+    await portal.catch_up()
+    return doctor
+
+
+@pytest.fixture
+async def doctor(portal):
+    return await treats_maria(portal)
+
+
+async def searched(portal, person, answers=MARIA):
+    browser = await portal.browser(person)
+    await browser.open("/search")
+    return await browser.press("Search", answers)
+
+
+def requests_stored(portal):
+    return portal.counted.number("SELECT count(*) FROM history_requests")
+
+
+async def test_one_form_gives_the_report_and_only_the_page_names_the_patient(portal, doctor):
+    await fills(portal, doctor, "Maria", "Quillfeather", product_id=UNKNOWN)
+    browser = await portal.browser(doctor)
+    await browser.open("/")
+    click = browser.filled("Search", MARIA)
+    await browser.send(click)
+    await browser.send(click)
+    assert browser.title.startswith("Maria Quillfeather")
+    assert "Oxycodone 10 mg" in browser.text
+    assert "Not assessed" in browser.text
+    assert requests_stored(portal) == 1
+    response = browser.response
+    outside = [response.url, response.headers.raw, browser.page.all("title")[0].text, browser.client.cookies]
+    assert "quill" not in f"{outside} {[one.get('href') for one in browser.page.all('a')]}".lower()
+    assert f"'nonce-{browser.page.all('style')[0].get('nonce')}'" in response.headers["content-security-policy"]
+    click["data"] |= {"patient.first_name": ["Sam"], "patient.last_name": ["Nobody"]}  # after the browser's back button
+    assert (await browser.send(click)).title == "Nobody found"
+    await browser.follow("Search again")
+    assert browser.value("Last name") == "Nobody"
+
+
+@pytest.mark.parametrize(
+    ("label", "answer"),
+    [
+        ("First name", "--"), ("Last name", "x" * 300), ("Date of birth", date(2999, 1, 1)), ("Date of birth", (2, 30, 1980)),
+        ("This is a current patient", False), ("First day", date(1990, 1, 1)), ("First day", date(2999, 1, 1)),
+    ],
+)  # fmt: skip
+async def test_a_mistake_stands_at_its_field(portal, label, answer):
+    browser = await searched(portal, await portal.person(), MARIA | {"Middle name": "<b>Ann", label: answer})
+    assert browser.errors == [browser.error_at(label)]
+    assert browser.value("Middle name") == "<b>Ann"
+    assert "open" in browser.page.all("details")[0].attributes
+    assert requests_stored(portal) == 0
+
+
+async def test_a_request_of_another_sender_is_finished_here(portal, doctor):
+    await fills(portal, doctor, "Marie", "Quillfeather", product_id=BENZODIAZEPINE)
+    patient = {"first_name": "Mari", "last_name": "Quillfeather", "date_of_birth": BORN_ON}
+    await portal.does(
+        HistoryRequested, request_id="ehr:1", requester=doctor.id, is_current_patient=True, patient=patient
+    )
+    assert (await (await portal.browser(await portal.person())).open("/requests/ehr:1")).status == 404
+    browser = await portal.browser()
+    await browser.open("/requests/ehr:1")
+    await browser.press("Sign in", {"E-mail address": doctor.email, "Password": doctor.password})
+    assert browser.title == "Which patient is it?"
+    assert not re.search("oxycodone|alprazolam", browser.response.text, re.IGNORECASE)
+    assert (await browser.press("Show the report")).errors == ["Choose the patient."]
+    click = browser.filled("Show the report", {"Patient": "Maria"})
+    await browser.send(click)
+    await browser.send(click)
+    assert "Oxycodone" in browser.text
+    assert "Alprazolam" not in browser.text
+    (add,) = [one for one in browser.main.all("button") if one.text == "Add the fills of Marie Quillfeather"]
+    click["data"][add.get("name")] = [add.get("value")]
+    assert "Opioid with benzodiazepine" in (await browser.send(click)).text
+    await browser.open("/requests/ehr:1")
+    assert (await browser.press("Open the report again")).error_at("Why")
+    await browser.press("Open the report again", {"Why": "For the chart", "Which report": "The first"})
+    assert "as it was on" in browser.text
+    assert "Alprazolam" not in browser.text
+
+
+async def test_a_list_that_has_expired_leads_to_a_new_search(portal, doctor):
+    await fills(portal, doctor, "Marie", "Quillfeather", product_id=OPIOID)
+    browser = await searched(portal, doctor, asking("Mari", "Quillfeather"))
+    click = browser.filled("Show the report", {"Patient": "Maria"})
+    for _ in range(portal.processor.programme.policy.history_choice_minutes // 10 + 1):
+        portal.clock.later(minutes=10)
+        await browser.open("/stay")
+    assert (await browser.send(click)).errors == ["This list is no longer valid. Search again."]
+    await browser.follow("Search again")
+    assert (await browser.press("Search", {"This is a current patient": True})).title == "Which patient is it?"
+
+
+async def test_a_veterinarian_gets_the_animal_and_not_its_owner(portal, doctor):
+    vet = await portal.person("Veterinarian")
+    pet = {"species": "02", "animal_name": "REX"}
+    await fills(portal, vet, "Maria", "Quillfeather", patient=pet, product_id=BENZODIAZEPINE)
+    owner = {"Owner's first": "Maria", "Owner's last": "Quillfeather", "Owner's date": BORN_ON, "This is a": True}
+    browser = await searched(portal, vet, owner | {"Animal's name": "Rex"})
+    assert browser.title.startswith("Rex")
+    assert "Oxycodone" not in browser.text
+    await browser.follow("Post an alert")
+    await browser.press("Post the alert", {"Concern": "Diversion", "What did": "Lost twice."})
+    assert "Lost twice." in browser.text
+
+
+async def test_an_alert_is_posted_and_withdrawn_and_a_mix_reported(portal, doctor):
+    browser = await searched(portal, await portal.person("Pharmacist"))
+    await browser.follow("Report mixed-up patients")
+    await browser.press("Send", {"What did you notice": "Fill 1 is her sister's."})
+    assert "An administrator will look" in browser.text
+    await browser.follow("Post an alert")
+    await browser.press("Post the alert", {"Concern": "Misuse", "What did": "<script>x</script>"})
+    assert "Maria Quillfeather" in browser.text
+    assert "<script>x</script>" in browser.text
+    assert "<script>x" in (await (await portal.browser(await portal.person(ADMIN))).open("/alerts/posted")).text
+    await browser.follow("Withdraw")
+    assert (await (await portal.browser(doctor)).open(browser.path)).status == 404
+    assert "Withdrawn" in (await browser.press("Withdraw the alert")).text
+
+
+async def test_a_prescriber_lists_own_fills_and_reads_earlier_requests_in_pages(portal, doctor):
+    browser = await portal.browser(doctor)
+    await browser.open("/activity")
+    await browser.press("Show the fills")
+    assert "Maria Quillfeather" in browser.text
+    patient = {"first_name": "No", "last_name": "Body", "date_of_birth": BORN_ON}
+    for number in range(50):
+        portal.clock.later(seconds=0 if number != 25 else 601)
+        await portal.does(
+            HistoryRequested, request_id=f"r{number}", requester=doctor.id, is_current_patient=True, patient=patient
+        )
+    await browser.open("/requests")
+    await browser.press("Next page")
+    assert "Body" not in browser.text
+    await browser.follow("All fills of a prescriber")
+    assert "Oxycodone" in (await browser.press("Open the report again", {"Why": "Audit"})).text
+
+
+async def test_a_delegate_reviews_for_the_supervisor_and_reads_alerts(tmp_path):
+    async with portal_in(tmp_path, programme={"alert_daily_mme": 50}) as portal:
+        doctor = await treats_maria(portal, (95, 65, 35, 5), quantity="180")
+        await fills(portal, doctor, "Maria", "Quillfeather", product_id=OPIOID)
+        await portal.catch_up()
+        browser = await portal.browser(await portal.person(DELEGATE, supervisor=doctor))
+        await browser.open("/to-do")
+        await browser.follow(f"Review patients for {doctor.name}")
+        assert "Overdue" in browser.text
+        assert f"on behalf of {doctor.name}" in (await browser.press("Open the report")).text
+        own = await portal.browser(doctor)
+        assert "No review is due" in (await own.open("/reviews")).text
+        assert "for you" in (await own.open("/requests")).text
+
+
+async def test_a_clinical_alert_leads_to_the_report(tmp_path):
+    async with portal_in(tmp_path, programme={"alert_daily_mme": 50}) as portal:
+        browser = await portal.browser(await treats_maria(portal, quantity="180"))
+        await browser.open("/to-do")
+        assert "Daily MME" in (await browser.follow("Read the alerts")).text
+        assert "90 MME a day" in (await browser.press("Open the report")).text
+
+
+async def test_a_search_never_counts_for_another_supervisor_than_the_chosen_one(portal, doctor):
+    other, delegate = await portal.person(), await portal.person(DELEGATE, supervisor=doctor)
+    await portal.does(DelegateLinked, delegate=delegate.email, supervisor=other.email, by="supervisor")
+    browser = await portal.browser(delegate)
+    await browser.open("/search")
+    click = browser.filled("Search", MARIA | {"Supervisor": doctor.name})
+    await portal.does(DelegateUnlinked, delegate=delegate.email, supervisor=doctor.email, by="supervisor")
+    assert (await browser.send(click)).error_at("Supervisor")
+    assert requests_stored(portal) == 0
+
+
+@pytest.mark.parametrize(("answer", "afterward"), [("Yes", "You have approved"), ("No", "You refused")])
+async def test_the_supervisors_e_mail_opens_its_page_also_after_the_decision(portal, answer, afterward):
+    doctor = await portal.person()
+    applicant = await portal.applicant(DELEGATE, supervisor=doctor)
+    link, browser = await portal.link(doctor.email, "supervisor_asked"), await portal.browser(doctor)
+    assert applicant.email in (await browser.open(link)).text
+    await browser.press("Send my decision", {"Does this person": answer})
+    assert afterward in (await browser.open(link)).text
+    assert (await (await portal.browser(await portal.person())).open(link)).status == 404
+
+
+async def test_a_supervisor_keeps_the_roster(portal):
+    doctor, other = await portal.person(), await portal.person()
+    left, new = await portal.person(DELEGATE, supervisor=doctor), await portal.person(DELEGATE, supervisor=other)
+    await portal.does(AccountDeactivated, account_id=left.id, administrator=ADMINISTRATOR, ground="on_request")
+    browser, theirs = await portal.browser(doctor), await portal.browser(new)
+    await browser.open("/delegates/add")
+    assert (await browser.press("Add the delegate", {"Delegate's": other.email})).error_at("Delegate's")
+    assert "Account closed" in (await browser.open("/delegates")).text
+    stale = browser.filled("Confirm this list")
+    await theirs.open("/delegates/add")
+    await theirs.press("Ask for approval", {"Supervisor's": doctor.email})
+    await browser.open("/to-do")
+    await browser.follow(f"Approve or refuse {new.name}")
+    await browser.press("Send my decision", {"Does this person": "Yes"})
+    assert "has changed" in (await browser.send(stale)).errors[0]
+    assert "Your list is confirmed" in (await browser.press("Confirm this list")).text
+    await browser.follow(f"Remove {left.name}")
+    await browser.press("Remove the delegate")
+    assert left.email not in browser.text
+    await theirs.follow(f"Remove {doctor.name}")
+    await theirs.press("Remove the supervisor")
+    assert "You have no delegates" in (await browser.open("/delegates")).text
+
+
+async def test_an_investigator_collects_after_the_approval(portal, doctor):
+    officer = await portal.person(OFFICER)
+    await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="C-1")
+    browser = await portal.browser(officer)
+    await browser.open("/search")
+    asked = {label: MARIA[label] for label in ("First name", "Last name", "Date of birth")}
+    await browser.press("Send the request", asked | {"Case number": "C-1"})
+    assert browser.title == "Waiting for approval"
+    request_id = browser.path.rpartition("/")[2]
+    await portal.does(HistoryRequestDecided, request_id=request_id, administrator=ADMINISTRATOR, decision="approve")
+    await browser.open("/to-do")
+    await browser.follow("Collect the report")
+    assert "Oxycodone" in (await browser.press("Collect the report")).text
+    assert "MME" not in browser.text
+
+
+async def test_every_sort_of_user_has_a_to_do_page(portal):
+    for person, words in (
+        (await portal.applicant(), "Complete your registration"),
+        (await portal.person("Pharmacist"), "Nothing waits"),
+        (await portal.person("Medical Marijuana Registry"), "Nothing waits"),
+        (await portal.person(OFFICER, is_trained=False), "Book your training"),
+        (await portal.person(ADMIN), "today's list"),
+    ):
+        browser = await (await portal.browser(person)).open("/to-do")
+        assert (browser.status, words in browser.text, "could not check" in browser.text) == (200, True, False), words

@@ -1,0 +1,65 @@
+"""Show the answer to a request for a history, whichever page asked."""
+
+from __future__ import annotations
+
+import secrets
+from typing import Final
+
+from starlette.responses import Response
+
+from messages.answer import Answer
+from messages.history_report import HistoryAnswer, HistoryReport
+from workers.history_page import embedded, fills, gaps, wording
+from workers.portal.routing import Audience, page
+from workers.portal.visit import Visit, result_of
+from workers.web.console.guard import policy_with_style
+
+SEARCHERS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
+"""Who is offered the pages of histories."""
+
+
+def show_answer(visit: Visit, answer: Answer, *, is_reopened: bool = False) -> Response:
+    """Return the report, or go to the page of the request. A report is never behind an address: it answers a form."""
+    result = answer.result or {}
+    if result.get("outcome") == "deferred":
+        return visit.redirect(f"/requests/{result['request_id']}", "We have your request.")
+    opened = result_of(answer, HistoryAnswer)
+    if opened.report is None:
+        return visit.redirect(f"/requests/{opened.request_id}")
+    if opened.report.subject:
+        return _show_fills(visit, opened, opened.report, is_reopened=is_reopened)
+    nonce = secrets.token_urlsafe(16)
+    response = visit.render(
+        "history/report.html",
+        "Prescription history",
+        article=embedded.report_article(opened, add_form="" if is_reopened else "add"),
+        running_head=embedded.running_head(opened.report),
+        nonce=nonce,
+        answer=opened,
+        is_reopened=is_reopened,
+    )
+    response.headers.update(policy_with_style(nonce))
+    return response
+
+
+def _show_fills(visit: Visit, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool) -> Response:
+    """Return the report about a prescriber or a pharmacy."""
+    return visit.render(
+        "history/fills.html",
+        "Prescriptions filled",
+        report=report,
+        text=answer.text,
+        cautions=gaps.cautions_of(report),
+        notices=gaps.notices_of(report),
+        patients={one.no: one for one in report.patients or ()},
+        pharmacies={one.no: one for one in report.pharmacies},
+        words=wording,
+        fills=fills,
+        is_reopened=is_reopened,
+    )
+
+
+@page("/report.css", "anyone")
+async def report_styles(_: Visit) -> Response:
+    """Return the styles of the report."""
+    return Response(embedded.stylesheet(), media_type="text/css")
