@@ -18,8 +18,9 @@ from handlers.needs import HELP
 from handlers.policy import Policy
 from handlers.registry import handlers
 from handlers.sweeps import ChoreSweep, IntervalSweep, Sweep, sweeps
-from messages.message import kinds
+from messages.message import Message, kinds
 from messages.problems import problems
+from messages.rights import STANDINGS
 from messages.samples import sample_of
 from notifier.catalogue import catalogue
 from notifier.pages import PAGES, SECRET_PAGES
@@ -90,10 +91,17 @@ def _first_paragraph(text: str | None) -> str:
 
 def _kinds() -> str:
     rows = [
-        (f"`{kind}`", _first_paragraph(model.__doc__), f"`{model.builds_on}`" if model.builds_on else "")
+        (f"`{kind}`", _first_paragraph(model.__doc__), _who(model), f"`{model.builds_on}`" if model.builds_on else "")
         for kind, model in kinds().items()
     ]
-    return _table(["kind", "meaning", "waits for"], rows)
+    return _table(["kind", "meaning", "who may act", "waits for"], rows)
+
+
+def _who(model: type[Message]) -> str:
+    assert model.rights is not None, "the workers would not start"
+    people = "; ".join(f"`{field}`: {STANDINGS[standing]}" for field, standing in model.rights.standings.items())
+    own = f", never on their own {model.rights.never_own}" if model.rights.never_own else ""
+    return (people or "the sender") + own
 
 
 def _lists() -> str:

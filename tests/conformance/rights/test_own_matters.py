@@ -6,11 +6,14 @@ from dataclasses import replace
 
 import pytest
 
+from handlers.accounts.signed_in import user_of
+from handlers.context import Context
 from handlers.outcomes import DONE, Defer, Done
 from messages.account import AccountDeactivated, AccountProfileChanged, AccountRevoked
 from messages.conduct import ConductReported
 from messages.message import kinds
 from messages.ticket import TicketAnswered
+from store.accounts.sessions import Session
 from tests.conformance.lists.test_lists import read
 from tests.conformance.rights.people import PROGRAMME, SORTS, address, bring_everybody
 from tests.conformance.rights.trying import code_of, message_of, outcome_of
@@ -18,6 +21,7 @@ from tests.helpers.databases import change
 from tests.helpers.help_desk import opened
 from tests.helpers.histories import Office
 from tests.helpers.people import open_account
+from tests.helpers.records import NOW
 
 OWN = [
     *(
@@ -124,6 +128,14 @@ async def test_rule_10_the_manager_needs_no_account_but_must_not_have_lost_one(o
     for sort, code in (("revoked_admin", "not_an_administrator"), ("stranger", None)):
         office.programme = replace(PROGRAMME, programme_manager=address(sort))
         assert (await office.send(message_of("approval.admin_authorised", "programme_manager", sort))).code == code
+
+
+@pytest.mark.parametrize(("sort", "may_report"), [("stranger", True), ("suspended", False), ("revoked", False)])
+async def test_rule_121_a_link_does_not_bring_back_a_pharmacys_reports(office, sort, may_report):
+    programme = replace(PROGRAMME, submitters={"gateway": address(sort)})
+    session = Session("hash", "link", "", address(sort), seen_at=NOW, ends_at=NOW)
+    user = await office.store.read(lambda tx: user_of(Context(tx=tx, programme=programme, now=NOW), session, 1))
+    assert ("pharmacy" in user.rights) == may_report
 
 
 async def test_a_decision_waits_only_for_an_account_that_is_applied_for(office):
