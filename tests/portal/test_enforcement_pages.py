@@ -1,0 +1,83 @@
+"""Agencies' lists, cases, decisions on requests, and cards."""
+
+from datetime import date, timedelta
+
+from messages.card import CardRosterReceived
+from messages.history import HistoryRequested
+from messages.review import ReviewCaseOpened
+from tests.portal.people import ADMIN, OFFICER
+
+BORN = date(1980, 1, 31)
+
+
+async def test_a_list_is_pasted_corrected_and_replaced(portal):
+    admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/agencies/new")
+    answers = {
+        "Name of the agency": "Añasco Police",
+        "Name of the highest": "Pat",
+        "Their title": "Chief",
+        "This is": True,
+    }
+    for wrong in ("Lou", "lou@example.org", "Lou lou@example", "Lou lou@example.org, Al al@example.org"):
+        await admin.press("Save list", answers | {"People": f"Kim, kim@example.org\n\n{wrong}"})
+        assert admin.error_at("People").startswith("Line 3 ")
+    people = 'Kim\tLee\tkim@example.org\r\n"Roe, Lou" <Lou@example.org>;\r\n'
+    await admin.press("Save list", {"People": people, "Date of the list": portal.today + timedelta(days=1)})
+    assert admin.error_at("Date of the list")
+    await admin.press("Save list", {"Date of the list": portal.today})
+    await (await admin.follow("Añasco Police")).follow("Record a newer list")
+    assert admin.value("People") == "Kim Lee, kim@example.org\nRoe, Lou, lou@example.org"
+    await admin.press("Save list", {"People": "Kim Lee, kim@example.org", "This is": True})
+    assert "kim@example.org Yes" in admin.text
+    assert "lou@example.org Left out" in admin.text
+    most = "\n".join(f"Officer Number {number}, officer.{number}@police.example.org" for number in range(2001))
+    await (await admin.follow("Record a newer list")).press("Save list", {"People": most, "This is": True})
+    assert "2000" in admin.error_at("People").replace(",", "")
+    await admin.press("Save list", {"People": ""})
+    assert "kim@example.org Left out" in admin.text
+
+
+async def test_a_case_is_opened_once_and_closed_after_a_confirmation(portal):
+    officer = await (await portal.browser(await portal.person(OFFICER, is_trained=False))).open("/cases")
+    assert "You need the 30-minute training" in officer.text
+    for _ in range(2):
+        await officer.press("Open case", {"Case number": "26/<1>"})
+    assert "already" in officer.error_at("Case number")
+    await officer.press("Close case 26/<1>")
+    assert (officer.title, officer.errors) == ("Close this case?", [])
+    assert "Closed on" in (await officer.press("Close case")).text
+    doctor = await portal.browser(await portal.person())
+    for path in ("/cases", "/cards", "/admin/requests", "/admin/agencies"):
+        assert (await doctor.open(path)).status == 403
+
+
+async def test_the_first_decision_on_a_request_stands(portal):
+    officer, admin = await portal.person(OFFICER), await portal.person(ADMIN)
+    await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
+    patient = {"first_name": "Alex", "last_name": "Example", "date_of_birth": BORN}
+    await portal.does(HistoryRequested, request_id="R-1", requester=officer.id, case_number="26-1", patient=patient)
+    first, second = [
+        await (await (await portal.browser(admin)).open("/admin/requests")).follow(officer.name) for _ in range(2)
+    ]
+    assert "Patient Alex Example Date of birth January 31, 1980" in first.text
+    await first.press("Save decision", {"Your decision": "Deny", "Last day": BORN})
+    assert first.error_at("Last day") == "The last day cannot be before the first."
+    await first.press("Save decision", {"Last day": portal.today})
+    assert "You denied the request" in first.text
+    assert "No request waits" in first.text
+    assert "was not saved" in (await second.press("Save decision", {"Your decision": "Approve"})).errors[0]
+    assert "does not wait" in (await second.open(second.path)).text
+    assert (await second.open("/admin/requests/R-2")).status == 404
+
+
+async def test_the_registry_learns_only_whether_a_card_is_valid(portal):
+    card = {"number": "MMP-1234", "date_of_birth": BORN, "valid_until": portal.today}
+    await portal.does(CardRosterReceived, as_of=portal.clock(), cards=[card])
+    registry = await (await portal.browser(await portal.person("Medical Marijuana Registry"))).open("/")
+    assert (
+        "is valid today" in (await registry.press("Check card", {"Card number": "mmp 1234", "Cardholder": BORN})).text
+    )
+    assert "No valid card" in (await registry.press("Check card", {"Cardholder": date(1980, 1, 30)})).text
+    await registry.press("Check card", {"Card number": "#1"})
+    assert registry.error_at("Card number")
+    assert "valid" not in registry.text
