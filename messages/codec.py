@@ -16,7 +16,7 @@ from typing import Any
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails, from_json
 
-from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
+from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
 from messages.message import Message, field_names, kinds
@@ -29,6 +29,8 @@ _FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "not_sealed": ("not_sealed", "seal the {name} (see `pmp keys public`)"),
         "literal_error": ("not_allowed", "must be one of: {allowed}"),
         "string_type": ("wrong_type", "must be a text"),
+        "bytes_type": ("wrong_type", "must be a text in Base64"),
+        "bytes_invalid_encoding": ("wrong_format", "must be a text in Base64"),
         "int_type": ("wrong_type", "must be a whole number"),
         "bool_type": ("wrong_type", "must be true or false"),
         "tuple_type": ("wrong_type", "must be a list"),
@@ -80,6 +82,8 @@ class Limits:
     def body_bytes_max(self, kind: str) -> int:
         """Return the largest size of a body of this kind, as it is sent. For unknown kinds it is the limit for JSON."""
         model = kinds().get(kind)
+        if model is DispensationFileUploaded:
+            return self.file_bytes_max
         if model is DispensationRecordsSubmitted:
             return max(self.json_bytes_max, min(_RECORD_LIST_TIMES * self.json_bytes_max, self.file_bytes_max))
         return self.json_bytes_max if model is None or model.content_type != ASAP else self.file_bytes_max

@@ -10,9 +10,10 @@ Three things differ:
 
 from __future__ import annotations
 
+from datetime import date
 from typing import Annotated, ClassVar, Literal
 
-from pydantic import Field
+from pydantic import ConfigDict, Field, ValidationInfo, field_validator
 
 from messages.asap.severities import RECORD_CHECKS
 from messages.dispensation_details import (
@@ -27,11 +28,14 @@ from messages.dispensation_details import (
     Quantity,
     Text,
 )
+from messages.dispenser import Number
 from messages.envelope import ASAP
 from messages.list import ListPage, Mark
-from messages.message import Day, Items, Message, Moment, Part, Reference, codes, publishes
+from messages.message import Day, Email, Items, Line, Message, Moment, Part, Reference, codes, person, publishes
 from messages.results import RecordVerdict, SubmissionReport
 from messages.rights import allow
+
+_ZERO_DAYS_MAX = 366  # as in a file (check R12)
 
 
 class DispensationFileSubmitted(Message):
@@ -48,6 +52,58 @@ class DispensationFileSubmitted(Message):
 
     body: bytes
     file_name: str = ""
+
+
+class DispensationFileUploaded(Message):
+    """The contact of a pharmacy submits an ASAP file through a portal, for their own pharmacies only (rule 61).
+
+    ``contact`` is that person's e-mail address, and ``content`` the file in Base64.
+    """
+
+    model_config = ConfigDict(val_json_bytes="base64", ser_json_bytes="base64")
+
+    about = ""
+    acted_by = person(contact="anyone")  # naming the person only narrows what the sender may do
+    rights = allow(contact="anyone")
+    refusals = codes("not_your_pharmacy", *DispensationFileSubmitted.refusals)
+    events = publishes("submission.processed")
+    returns = SubmissionReport
+    refuses_with = SubmissionReport
+
+    contact: Email
+    file_name: Line | None = None
+    content: bytes = Field(repr=False)
+
+
+class DispensationZeroReported(Message):
+    """A pharmacy dispensed nothing on some days (rule 42).
+
+    Both days belong to the period. A portal names the person in ``contact``, who must be this pharmacy's contact.
+    """
+
+    about = "dispenser"
+    acted_by = person(contact="anyone")
+    rights = allow(contact="anyone")
+    refusals = codes("dispenser_unknown", "file_failed", "in_the_future", "not_your_pharmacy", "zero_report_refused")
+    events = publishes("submission.processed")
+    returns = SubmissionReport
+    refuses_with = SubmissionReport
+    sample = '{"dispenser": "AB1234563", "from_on": "2026-01-03", "to_on": "2026-01-04"}'
+
+    dispenser: Number
+    from_on: Day
+    to_on: Day
+    contact: Email | None = None
+
+    @field_validator("to_on")
+    @classmethod
+    def _ends_within_a_year(cls, to_on: date, info: ValidationInfo) -> date:
+        days = (to_on - info.data.get("from_on", to_on)).days + 1
+        if days < 1:
+            raise ValueError("must not be before the first day")
+        if days > _ZERO_DAYS_MAX:
+            raise ValueError("must be within a year of the first day")
+        return to_on
 
 
 class Dispenser(Part):

@@ -10,6 +10,7 @@ from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
 from messages.lists.accounts import ListedAccount
 from messages.lists.investigators import ListedAgency, ListedCase
+from messages.lists.pharmacies import OwnPharmacy
 from messages.lists.programme import ListedProgramme
 from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
@@ -31,6 +32,7 @@ ListName = Literal[
     "open_errors",
     "open_tickets",
     "own_alerts",
+    "pharmacies",
     "posted_alerts",
     "programme",
     "registration",
@@ -288,7 +290,7 @@ class ListedRegistration(Shown):
 
 
 class Submission(Shown):
-    """A file or list of records. ``report`` is the answer that its sender got, with the faults (rule 47)."""
+    """A file or list of records. ``report`` is a SubmissionReport, on the reader's pharmacies only (rule 47)."""
 
     transaction: str
     file_name: str
@@ -301,6 +303,7 @@ class OpenError(Shown):
     """A record that is not stored yet (rule 47).
 
     The first five fields find its correction. They are empty if they were themselves wrong. Then any value fits.
+    Each of ``faults`` is a ReportedFault.
     """
 
     dispenser: str
@@ -338,6 +341,7 @@ Item = (
     | ListedTicket
     | MissingDays
     | OpenError
+    | OwnPharmacy
     | PostedAlert
     | RaisedAlert
     | Submission

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -14,8 +14,8 @@ from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.parsing import ReadSubmission
 from handlers.dispensing.register_checks import Source
 from handlers.outcomes import Done, Refuse
-from messages.asap.faults import Fault, pharmacy_label
-from messages.asap.report import FileReport, PharmacyCounts
+from messages.asap.faults import Fault, pharmacy_label, printable
+from messages.asap.report import FileReport, Form, PharmacyCounts
 from messages.asap.values import Pharmacy
 from store.dispensing import dispensers
 from store.dispensing.dispensations import Counts
@@ -36,6 +36,50 @@ def result_of(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonVal
     return {**report.as_json(), "pharmacies": pharmacies, **of_all}
 
 
+def number_of(pharmacy: Mapping[str, Any]) -> str:
+    """Return the number under which the records of a pharmacy in a result are stored (rule 48)."""
+    return str(pharmacy["dea"] or pharmacy["npi"] or pharmacy["ncpdp"])
+
+
+def part_of_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict[str, JsonValue]:
+    """Return a stored result as the contact of some of its pharmacies got it by e-mail."""
+    blocks = result["pharmacies"]
+    own = [place for place, block in enumerate(blocks) if number_of(block) in numbers]
+    if len(own) == len(blocks):
+        return dict(result)
+    pharmacies = tuple(PharmacyCounts(*(block[name] for name in PharmacyCounts.__slots__)) for block in blocks)
+    faults = tuple(Fault(**fault, ending="") for fault in result["faults"])
+    form: Form = "test" if result["verdict"] == "test" else "records"
+    if form == "records" and not any(pharmacies[place].total for place in own):
+        form = "zero_report"
+    whole = FileReport(result["version"], result["transaction"], form, pharmacies, faults, result["faults_total"])
+    wrong = {fault.pharmacy for fault in faults if fault.severity == "error"}
+    zero_reports = sum(not blocks[place]["total"] and _label_of(blocks[place]) not in wrong for place in own)
+    part = _report_on(whole, own, zero_reports=zero_reports)
+    return part.as_json() | {"pharmacies": [blocks[place] for place in own]}
+
+
+def faults_of_record(
+    result: Mapping[str, Any], number: str, prescription: str, filled_on: str
+) -> list[Mapping[str, Any]]:
+    """Return the errors in a stored result that keep one record out: its own, and those of its pharmacy.
+
+    The values are those of an open error, so ``number`` and ``filled_on`` are empty if they were themselves wrong.
+    """
+    labels = {_label_of(block) for block in result["pharmacies"] if number in ("", number_of(block))}
+    errors = [fault for fault in result["faults"] if fault["severity"] == "error" and fault["pharmacy"] in labels]
+    return [
+        fault
+        for fault in errors
+        if fault["segment"] == "PHA"
+        or (fault["prescription"] == printable(prescription) and filled_on in ("", fault["fill_date"]))
+    ]
+
+
+def _label_of(pharmacy: Mapping[str, Any]) -> str | None:
+    return pharmacy_label(pharmacy["dea"], pharmacy["ncpdp"], pharmacy["npi"])
+
+
 def done_or_refused(result: Mapping[str, Any]) -> Done:
     """Return the outcome that a report states, or raise it."""
     if result.get("status") == "refused":
@@ -52,10 +96,11 @@ async def mail_reports(
     *,
     sources: Sequence[Source],
     file_name: str,
+    contact: str = "",
 ) -> None:
     """E-mail the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47)."""
     file = _file(context, file_name, after.report.transaction)
-    addressees = await _addressees(context, sources)
+    addressees = {contact: range(len(sources))} if contact else await _addressees(context, sources)
     if not addressees and (fallback := context.programme.submitters.get("*")):
         addressees = {fallback: range(len(sources))}
     for address, own in addressees.items():
@@ -101,8 +146,10 @@ def _report_on(report: FileReport, own: Sequence[int], *, zero_reports: int) -> 
     if len(own) == len(report.pharmacies):
         return report
     pharmacies = tuple(report.pharmacies[place] for place in own)
-    named = {None, *(pharmacy_label(one.dea, one.ncpdp, one.npi) for one in pharmacies)}
-    faults = tuple(fault for fault in report.faults if fault.pharmacy in named)
+    named = {pharmacy_label(one.dea, one.ncpdp, one.npi) for one in pharmacies}
+    faults = tuple(
+        fault for fault in report.faults if fault.pharmacy in named or not (fault.pharmacy or fault.prescription)
+    )
     total = report.faults_total - len(report.faults) + len(faults)
     # Without records, an error is one of the zero report.
     wrong = int(not any(one.total for one in pharmacies) and any(fault.severity == "error" for fault in faults))

@@ -47,20 +47,23 @@ def unknown_dispenser(*numbers: str) -> Defer:
     return Defer("dispenser_unknown", text, waits_for=f"dispenser:{next(filter(None, numbers), '')}")
 
 
-async def store_submission(context: AnyContext, read: ReadSubmission, *, file_name: str, body_bytes: int) -> Done:
+async def store_submission(
+    context: AnyContext, read: ReadSubmission, *, file_name: str, body_bytes: int, contact: str = ""
+) -> Done:
     """Store the submission's records and report on them; sent again it changes nothing (check F11, rules 46, 47).
 
     A transaction number is used up when anything of its submission took effect. Another submission under that number fails as a
     whole. One of which nothing took effect can be corrected and sent again under its number.
+    ``contact`` is the person who sent it through a portal. Each has separate numbers, because pharmacies share that sender.
     """
     tx, sender = context.tx, context.envelope.sender
-    before = await submissions.find_processed(tx, sender, read.control_number)
+    before = await submissions.find_processed(tx, sender, read.control_number, contact)
     if before is not None and before.is_used and read.report.form in ("records", "zero_report"):
         if before.is_same(read.content_digest, read.created_at, body_bytes):
             return done_or_refused(json.loads(before.report))
         read = _under_used_number(read)
     form = read.report.form
-    if form == "void" and (settled := await _report_on_finished_void(context, read)) is not None:
+    if form == "void" and (settled := await _report_on_finished_void(context, read, contact)) is not None:
         return done_or_refused(settled)
     sources, after = await _check(context, read)
     if context.policy.unknown_dispenser_holds:
@@ -75,7 +78,7 @@ async def store_submission(context: AnyContext, read: ReadSubmission, *, file_na
     result = result_of(after.report, counts)
     await _store_zero_reports(context, read, sources, after)
     await dispensers.record_reports(tx, await _reports(context, read, sources, after))
-    reachable = [one for one in read.pharmacies if one.is_valid and one.index not in after.barred]
+    reachable = [one for one in read.pharmacies if one.fields and one.is_valid and one.index not in after.barred]
     await registrants.update(tx, [(registrant_of(one.fields), read.created_at, context.seq) for one in reachable])
     await submissions.insert(
         tx,
@@ -91,11 +94,18 @@ async def store_submission(context: AnyContext, read: ReadSubmission, *, file_na
         content_digest=read.content_digest,
         received_at=context.received_at,
         seq=context.seq,
+        contact=contact,
     )
+    named = {
+        (source.known.dispenser, one.dispenser)
+        for one, source in zip(read.pharmacies, sources, strict=True)
+        if source.known is not None and (contact or not (source.is_foreign and one.index in after.barred))
+    }
+    await submissions.name_pharmacies(tx, named, is_alone=len(sources) == 1, seq=context.seq)
     await _update_errors(context, after)
     if form == "records":
-        await _apply_earlier_void(context, read)
-    await mail_reports(context, read, after, counts, sources=sources, file_name=file_name)
+        await _apply_earlier_void(context, read, contact)
+    await mail_reports(context, read, after, counts, sources=sources, file_name=file_name, contact=contact)
     context.publish("submission.processed", {name: value for name, value in result.items() if name != "faults"})
     return done_or_refused(result)
 
@@ -151,9 +161,11 @@ async def _store_runs(
     return counts
 
 
-async def _report_on_finished_void(context: AnyContext, read: ReadSubmission) -> dict[str, JsonValue] | None:
+async def _report_on_finished_void(
+    context: AnyContext, read: ReadSubmission, contact: str
+) -> dict[str, JsonValue] | None:
     """Return the report on an earlier void of the transaction, if that void withdrew all of it (rule 48)."""
-    kept = await submissions.last_void_report(context.tx, context.envelope.sender, read.control_number)
+    kept = await submissions.last_void_report(context.tx, context.envelope.sender, read.control_number, contact)
     report: dict[str, Any] | None = None if kept is None else json.loads(kept)
     if (
         report is None
@@ -192,8 +204,10 @@ async def _void_transaction(
     return Counts(voided=voided), found
 
 
-async def _apply_earlier_void(context: AnyContext, read: ReadSubmission) -> None:
-    said_at = await submissions.later_void(context.tx, context.envelope.sender, read.control_number, read.created_at)
+async def _apply_earlier_void(context: AnyContext, read: ReadSubmission, contact: str) -> None:
+    said_at = await submissions.later_void(
+        context.tx, context.envelope.sender, read.control_number, read.created_at, contact
+    )
     if said_at is not None:
         await dispensations.void_all(context.tx, context.seq, said_at=said_at, now=context.now, seq=context.seq)
         await submissions.close_errors_of(context.tx, context.seq, but_of=(), now=context.now)

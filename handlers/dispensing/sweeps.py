@@ -31,7 +31,7 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
         known = await dispensers.by_number(tx, {one.dispenser for one in page}) or {}
         for one in page:
             contact = known[one.dispenser].contact_email if one.dispenser in known else None
-            address = programme.submitters.get(one.sender, contact)
+            address = (contact or one.contact) if one.contact else programme.submitters.get(one.sender, contact)
             if address and _may_send(programme, one.sender):
                 by_address.setdefault(address, []).append(one)
     for address, files in by_address.items():

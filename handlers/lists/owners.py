@@ -8,6 +8,7 @@ from typing import Final
 
 from handlers.accounts.access import active_account
 from handlers.context import AnyContext
+from handlers.lists.reading import OtherOwner
 from handlers.outcomes import Refuse
 from handlers.rights.users import actor_of
 from messages.dispensation import DispensationListRequested
@@ -26,7 +27,11 @@ READERS: Final[Mapping[str, str]] = MappingProxyType({
     "applicant": "`applicant`: the registration itself",
     "administrator": "`administrator`",
     "staff": "`staff` or `administrator`",
-    "submitter": "the sender itself, or `reader`: the person who gets its reports",
+    "contact": "`reader` or `address`: a pharmacy's contact",
+    **dict.fromkeys(
+        ("submitter", "reporter", "uploader"),
+        "the sender itself, or `reader` or `address`: a pharmacy's contact, or who gets a sender's reports",
+    ),
 })  # fmt: skip
 """The field that names the reader of a list, by the name of the function that checks it."""
 
@@ -82,11 +87,32 @@ async def submitter(context: AnyContext) -> Sequence[str]:
     """Return the sender, or the senders whose reports go to the reader's address (rule 47)."""
     if isinstance(context.message, DispensationListRequested):
         return [context.envelope.sender]
-    address = normalise_address((await _account(context)).email)
+    (address,) = await contact(context)
     submitters = context.programme.submitters
     named = [sender for sender, reports_to in submitters.items() if normalise_address(reports_to) == address]
     by_contact = await dispensers.submitters_of_contact(context.tx, address)
     return [*named, *(sender for sender in by_contact if sender not in submitters)]
+
+
+async def contact(context: AnyContext) -> Sequence[str]:
+    """Return the address of the reader. The contact of a pharmacy needs no account."""
+    return [normalise_address(context.message.address or (await _account(context)).email)]
+
+
+async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
+    """Return the reader's senders and pharmacies. A pharmacy's rows are its contact's, whoever sent them (rule 47)."""
+    senders = await submitter(context)
+    if isinstance(context.message, DispensationListRequested):
+        return senders
+    (address,) = await contact(context)
+    pharmacies = await dispensers.of_contact(context.tx, address)
+    return [*senders, *(OtherOwner(one.dispenser, "pharmacy") for one in pharmacies)]
+
+
+async def uploader(context: AnyContext) -> Sequence[str | OtherOwner]:
+    """Return the reader's senders and pharmacies, and the reader's address for files that name no pharmacy."""
+    addresses = [] if isinstance(context.message, DispensationListRequested) else await contact(context)
+    return [*await reporter(context), *(OtherOwner(address, "contact") for address in addresses)]
 
 
 async def _account(context: AnyContext) -> Account:

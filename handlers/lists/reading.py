@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Final, TypedDict, TypeVar, Unpack
+from typing import Any, Final, NamedTuple, TypedDict, TypeVar, Unpack
 
 from pydantic import JsonValue
 
@@ -23,7 +23,15 @@ from messages.list import Item, ListPage, ListRequested
 from store.contract import Row, Value
 from store.reviews import reviews
 
-Owners = Callable[[AnyContext], Awaitable[Sequence[str]]]
+
+class OtherOwner(NamedTuple):
+    """An owner of another sort than the list's usual ones."""
+
+    key: str
+    sort: str
+
+
+Owners = Callable[[AnyContext], Awaitable[Sequence[str | OtherOwner]]]
 """Return the keys of the rows that the reader may see, such as the numbers of a prescriber. Refuse everybody else."""
 Build = Callable[[AnyContext, Sequence[Row]], Awaitable[Sequence[Any]]]
 B = TypeVar("B", bound=Build)
@@ -56,6 +64,8 @@ class ReadableList:
     """Return further parameters of the query."""
     is_slow: bool = False
     """The list is read after the commit, in a read transaction, so that no writer waits. It must not name patients."""
+    other_queries: Mapping[str, str] = field(default_factory=dict)
+    """The statement for each sort of ``OtherOwner``."""
 
 
 readable: dict[str, ReadableList] = {}
@@ -70,6 +80,7 @@ class Options(TypedDict, total=False):
     is_searchable: bool
     values: Callable[[ListRequested], Mapping[str, Value]]
     is_slow: bool
+    other_queries: Mapping[str, str]
 
 
 def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: Unpack[Options]) -> Callable[[B], B]:
@@ -133,14 +144,22 @@ async def _read(context: AnyContext) -> ListPage:
     return ListPage(message_id=context.envelope.own_id, list=message.list, items=tuple(items), next=following)
 
 
-async def _rows(context: AnyContext, one: ReadableList, owners: Sequence[str], filters: Mapping[str, str]) -> list[Row]:
+async def _rows(
+    context: AnyContext, one: ReadableList, owners: Sequence[str | OtherOwner], filters: Mapping[str, str]
+) -> list[Row]:
     """Return the rows of a page, and at least one more if another page follows."""
     message = context.message
     query = one.query(message) if callable(one.query) else one.query or f"lists.{message.list}"
     values = {"most": one.page + 1, "after": _after(message.after, one.first), **filters, **_days(context)}
     if one.values is not None:
         values |= one.values(message)
-    rows = [row for owner in owners for row in await context.tx.rows(query, owner=owner, **values)]
+    rows = [
+        row for owner in owners if isinstance(owner, str) for row in await context.tx.rows(query, owner=owner, **values)
+    ]
+    for key, sort in (owner for owner in owners if isinstance(owner, OtherOwner)):
+        found = {row["mark"] for row in rows}  # a row can have several owners
+        more = await context.tx.rows(one.other_queries[sort], owner=key, **values)
+        rows += [row for row in more if row["mark"] not in found]
     if len(owners) > 1:
         rows.sort(key=lambda row: row["mark"], reverse=one.first != "")
     return rows

@@ -118,6 +118,11 @@ async def contact_of_submitter(tx: Transaction, sender: str) -> str | None:
     return str(rows[0]["contact_email"]) if len(rows) == 1 else None
 
 
+async def of_contact(tx: Transaction, address: str) -> Sequence[Dispenser]:
+    """Return the dispensers with this contact address, without their exemptions."""
+    return [_dispenser(row, ()) for row in await tx.rows("dispensers.of_contact", address=normalise_address(address))]
+
+
 async def submitters_of_contact(tx: Transaction, address: str) -> Sequence[str]:
     """Return the senders that report only for dispensers with this contact address."""
     rows = await tx.rows("dispensers.submitters_of_contact", address=normalise_address(address))

@@ -51,6 +51,8 @@ class UncorrectedSubmission:
     reported_on: date
     dispenser: str
     """The dispenser of the records in error. Empty if there are several, or if it is unknown."""
+    contact: str = ""
+    """The person who sent it through a portal."""
 
 
 class OpenError(NamedTuple):
@@ -72,18 +74,20 @@ def correction_key(content: Content) -> tuple[str, str, str, str, str]:
     )  # fmt: skip
 
 
-async def find_processed(tx: Transaction, sender: str, transaction_control: str) -> EarlierSubmission | None:
+async def find_processed(
+    tx: Transaction, sender: str, transaction_control: str, contact: str = ""
+) -> EarlierSubmission | None:
     """Return a transaction that was processed before, or None.
 
     A transaction that failed or was a test does not count. It may be sent again (check F11).
     """
-    row = await tx.row("submissions.processed", sender=sender, transaction_control=transaction_control)
+    row = await tx.row("submissions.processed", sender=sender, transaction_control=transaction_control, contact=contact)
     return None if row is None else read(EarlierSubmission, row)
 
 
-async def last_void_report(tx: Transaction, sender: str, transaction_control: str) -> str | None:
+async def last_void_report(tx: Transaction, sender: str, transaction_control: str, contact: str = "") -> str | None:
     """Return the report (JSON) on the last void of a transaction, or None (rule 49)."""
-    row = await tx.row("submissions.voided", sender=sender, transaction_control=transaction_control)
+    row = await tx.row("submissions.voided", sender=sender, transaction_control=transaction_control, contact=contact)
     return None if row is None else str(row["report"])
 
 
@@ -93,10 +97,16 @@ async def close_errors_of(tx: Transaction, left_by_seq: int, *, but_of: Collecti
     await tx.run("submissions.end_errors", seq=left_by_seq, but_of=kept, corrected_at=as_text(now))
 
 
-async def later_void(tx: Transaction, sender: str, transaction_control: str, created_at: str) -> str | None:
+async def later_void(
+    tx: Transaction, sender: str, transaction_control: str, created_at: str, contact: str = ""
+) -> str | None:
     """Return the time of a void that arrived before its transaction, or None (rule 49)."""
     row = await tx.row(
-        "submissions.void_waiting", sender=sender, transaction_control=transaction_control, created_at=created_at
+        "submissions.void_waiting",
+        sender=sender,
+        transaction_control=transaction_control,
+        created_at=created_at,
+        contact=contact,
     )
     return None if row is None else str(row["created_at"])
 
@@ -116,10 +126,12 @@ async def insert(
     content_digest: str,
     received_at: datetime,
     seq: int,
+    contact: str = "",
 ) -> None:
     """Store a submission and the report on it."""
     await tx.run(
-        "submissions.insert",
+        "submissions.insert_of_contact" if contact else "submissions.insert",
+        **({"contact": contact} if contact else {}),
         sender=sender,
         transaction_control=transaction_control,
         status=status,
@@ -133,6 +145,31 @@ async def insert(
         received_at=as_text(received_at),
         seq=seq,
     )
+
+
+async def name_pharmacies(tx: Transaction, named: Collection[tuple[str, str]], *, is_alone: bool, seq: int) -> None:
+    """Store on which pharmacies the submission of a message reports: each dispenser with the number that it has there."""
+    if named:
+        await tx.run("submissions.name_pharmacies", named=json.dumps(sorted(named)), is_alone=int(is_alone), seq=seq)
+
+
+async def numbers_in(tx: Transaction, no: int, dispensers: Collection[str]) -> set[str]:
+    """Return the numbers that these dispensers have in a submission."""
+    rows = await tx.rows("submissions.numbers_in", no=no, dispensers=json.dumps(sorted(dispensers)))
+    return {row["number"] for row in rows}
+
+
+async def count_open(tx: Transaction, seq: int, numbers: Collection[str]) -> int:
+    """Return how many records of these pharmacies in one message wait for their correction."""
+    return sum(
+        row["errors"] for row in await tx.rows("submissions.open_by_pharmacy", seq=seq) if row["dispenser"] in numbers
+    )
+
+
+async def reports_on(tx: Transaction, messages: Collection[int]) -> Mapping[int, Mapping[str, Any]]:
+    """Return the report on each of these messages."""
+    rows = await tx.rows("submissions.reports_of", seqs=json.dumps(sorted(messages)))
+    return {row["seq"]: json.loads(row["report"]) for row in rows}
 
 
 async def insert_zero_report(

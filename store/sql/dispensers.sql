@@ -40,6 +40,10 @@ SELECT dispenser FROM dispensers LIMIT 1
 SELECT DISTINCT d.contact_email FROM dispenser_submitters AS s JOIN dispensers AS d ON d.dispenser = s.dispenser
 WHERE s.sender = :sender AND d.closed_on IS NULL LIMIT 2
 
+-- name: of_contact
+SELECT dispenser, name, kind, facility, dea, npi, ncpdp, contact_email, submitters, covered_to
+FROM dispensers WHERE lower(contact_email) = :address ORDER BY name, dispenser
+
 -- name: submitters_of_contact
 -- The senders that report for the dispensers with this contact address, and for no others.
 SELECT DISTINCT s.sender FROM dispensers AS d JOIN dispenser_submitters AS s ON s.dispenser = d.dispenser

@@ -52,9 +52,25 @@ WHERE state = 'posted' AND no < :after AND CAST(:only AS TEXT) IN ('', alert_id)
 
 -- name: submissions
 -- Rule 47: The submissions of a sender with their reports, the latest first.
-SELECT no AS mark, transaction_control AS "transaction", file_name, received_at, report,
+SELECT no AS mark, seq, sender, contact, transaction_control AS "transaction", file_name, received_at, report, 0 AS is_alone,
     (SELECT count(*) FROM open_errors AS e WHERE e.seq = submissions.seq AND e.corrected_at IS NULL) AS open_errors
-FROM submissions WHERE sender = :owner AND no < :after AND CAST(:only AS TEXT) IN ('', transaction_control)
+FROM submissions WHERE sender = :owner AND contact = '' AND no < :after AND CAST(:only AS TEXT) IN ('', transaction_control)
+ORDER BY no DESC LIMIT :most
+
+-- name: submissions_of_pharmacy
+SELECT s.no AS mark, s.seq, s.sender, s.contact, s.transaction_control AS "transaction", s.file_name, s.received_at, s.report,
+    p.is_alone, (SELECT count(*) FROM open_errors AS e WHERE e.seq = s.seq AND e.corrected_at IS NULL) AS open_errors
+FROM submission_pharmacies AS p JOIN submissions AS s ON s.no = p.submission_no
+WHERE p.dispenser = :owner AND p.submission_no < :after AND CAST(:only AS TEXT) IN ('', s.transaction_control)
+ORDER BY p.submission_no DESC LIMIT :most
+
+-- name: submissions_of_contact
+-- A person's own files that name no pharmacy.
+SELECT no AS mark, seq, sender, contact, transaction_control AS "transaction", file_name, received_at, report, 1 AS is_alone,
+    0 AS open_errors
+FROM submissions
+WHERE contact = :owner AND contact <> '' AND verdict IN ('failed', 'void') AND no < :after
+    AND CAST(:only AS TEXT) IN ('', transaction_control)
 ORDER BY no DESC LIMIT :most
 
 -- name: open_errors
@@ -62,8 +78,23 @@ ORDER BY no DESC LIMIT :most
 SELECT e.no AS mark, e.seq, e.dispenser, e.prescription_number, e.filled_on, e.fill_number, e.partial_fill, e.checks, e.reported_on,
     s.transaction_control AS "transaction", s.file_name
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
-WHERE e.sender = :owner AND e.corrected_at IS NULL AND e.no < :after AND CAST(:only AS TEXT) IN ('', e.prescription_number)
+WHERE e.sender = :owner AND s.contact = '' AND e.corrected_at IS NULL AND e.no < :after AND CAST(:only AS TEXT) IN ('', e.prescription_number)
 ORDER BY e.no DESC LIMIT :most
+
+-- name: open_errors_of_pharmacy
+-- An error has no dispenser if the pharmacy's numbers were wrong. It still belongs to the only pharmacy of its file.
+SELECT e.no AS mark, e.seq, e.dispenser, e.prescription_number, e.filled_on, e.fill_number, e.partial_fill, e.checks, e.reported_on,
+    s.transaction_control AS "transaction", s.file_name
+FROM submission_pharmacies AS p JOIN open_errors AS e ON e.seq = p.seq AND (e.dispenser = p.number OR p.is_alone = 1)
+    JOIN submissions AS s ON s.no = p.submission_no
+WHERE p.dispenser = :owner AND e.corrected_at IS NULL AND e.no < :after AND CAST(:only AS TEXT) IN ('', e.prescription_number)
+ORDER BY e.no DESC LIMIT :most
+
+-- name: missing_days_of_pharmacy
+SELECT dispenser AS mark, dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on
+FROM dispensers
+WHERE dispenser = :owner AND dispenser > :after AND (closed_on IS NULL OR covered_to < closed_on) AND covered_to <= :reported_to
+    AND CAST(:only AS TEXT) IN ('', dispenser)
 
 -- name: missing_days
 -- Rule 42: The dispensers of a sender that reported nothing after a day.

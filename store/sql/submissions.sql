@@ -5,10 +5,39 @@ INSERT INTO submissions (sender, transaction_control, status, verdict, version, 
 VALUES (:sender, :transaction_control, :status, :verdict, :version, :file_name, :body_bytes, :report, :created_at,
     :content_digest, :received_at, :seq)
 
+-- name: insert_of_contact
+-- A person who sends through a portal has separate transaction numbers.
+INSERT INTO submissions (sender, contact, transaction_control, status, verdict, version, file_name, body_bytes, report,
+    created_at, content_digest, received_at, seq)
+VALUES (:sender, :contact, :transaction_control, :status, :verdict, :version, :file_name, :body_bytes, :report,
+    :created_at, :content_digest, :received_at, :seq)
+
+-- name: name_pharmacies sqlite
+-- Each item of the JSON list has the dispenser and its number in the submission.
+INSERT INTO submission_pharmacies (dispenser, submission_no, number, seq, is_alone)
+SELECT value ->> 0, s.no, value ->> 1, s.seq, :is_alone FROM submissions AS s CROSS JOIN json_each(:named) WHERE s.seq = :seq
+ON CONFLICT DO NOTHING
+
+-- name: name_pharmacies postgres
+INSERT INTO submission_pharmacies (dispenser, submission_no, number, seq, is_alone)
+SELECT value ->> 0, s.no, value ->> 1, s.seq, CAST(:is_alone AS BIGINT)
+FROM submissions AS s CROSS JOIN jsonb_array_elements(CAST(:named AS jsonb)) WHERE s.seq = :seq
+ON CONFLICT DO NOTHING
+
+-- name: numbers_in sqlite
+SELECT number FROM submission_pharmacies WHERE submission_no = :no AND dispenser IN (SELECT value FROM json_each(:dispensers))
+
+-- name: numbers_in postgres
+SELECT number FROM submission_pharmacies
+WHERE submission_no = :no AND dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
+
+-- name: open_by_pharmacy
+SELECT dispenser, count(*) AS errors FROM open_errors WHERE seq = :seq AND corrected_at IS NULL GROUP BY dispenser
+
 -- name: processed
 -- The transaction that used the number. If there is none, the last one that was refused. Failed files and tests do not count.
 SELECT seq, verdict, report, created_at, body_bytes, content_digest FROM submissions
-WHERE sender = :sender AND transaction_control = :transaction_control
+WHERE sender = :sender AND contact = :contact AND transaction_control = :transaction_control
     AND verdict IN ('accepted', 'partly_accepted', 'zero_report', 'refused')
 ORDER BY CASE verdict WHEN 'refused' THEN 1 ELSE 0 END, no DESC LIMIT 1
 
@@ -19,13 +48,13 @@ VALUES (:dispenser, :period_from, :period_to, :received_at, :seq)
 -- name: void_waiting
 -- Rule 49: A void that arrived before its transaction.
 SELECT created_at FROM submissions
-WHERE sender = :sender AND transaction_control = :transaction_control AND verdict = 'void' AND created_at >= :created_at
+WHERE sender = :sender AND contact = :contact AND transaction_control = :transaction_control AND verdict = 'void' AND created_at >= :created_at
 ORDER BY created_at DESC LIMIT 1
 
 -- name: voided
 -- The report on the last void of this transaction.
 SELECT report FROM submissions
-WHERE sender = :sender AND transaction_control = :transaction_control AND verdict = 'void' ORDER BY no DESC LIMIT 1
+WHERE sender = :sender AND contact = :contact AND transaction_control = :transaction_control AND verdict = 'void' ORDER BY no DESC LIMIT 1
 
 -- name: end_errors sqlite
 -- Rules 47 and 49: The transaction is void, so its errors need no correction.
@@ -89,25 +118,25 @@ SELECT count(*) AS number FROM open_errors WHERE corrected_at IS NULL
 -- name: uncorrected sqlite
 -- Rule 47: Submissions of some days with records in error, oldest first, page by page. If also_foreign is 0, records are left
 -- out if their sender may no longer send for the dispenser (rule 61).
-SELECT e.seq, e.sender, e.reported_on, s.transaction_control, s.file_name, count(*) AS errors,
+SELECT e.seq, e.sender, e.reported_on, s.transaction_control, s.file_name, s.contact, count(*) AS errors,
     CASE WHEN count(DISTINCT e.dispenser) = 1 THEN max(e.dispenser) ELSE '' END AS dispenser
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
     LEFT JOIN dispenser_numbers AS n ON n.number = e.dispenser LEFT JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE e.corrected_at IS NULL AND e.reported_on >= :reported_from AND e.reported_on <= :reported_to
   AND (e.reported_on > :after_day OR (e.reported_on = :after_day AND e.seq > :after_seq))
   AND (:also_foreign = 1 OR d.submitters IS NULL OR e.sender IN (SELECT value FROM json_each(d.submitters)))
-GROUP BY e.reported_on, e.seq, e.sender, s.transaction_control, s.file_name
+GROUP BY e.reported_on, e.seq, e.sender, s.transaction_control, s.file_name, s.contact
 ORDER BY e.reported_on, e.seq LIMIT :most
 
 -- name: uncorrected postgres
-SELECT e.seq, e.sender, e.reported_on, s.transaction_control, s.file_name, count(*) AS errors,
+SELECT e.seq, e.sender, e.reported_on, s.transaction_control, s.file_name, s.contact, count(*) AS errors,
     CASE WHEN count(DISTINCT e.dispenser) = 1 THEN max(e.dispenser) ELSE '' END AS dispenser
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
     LEFT JOIN dispenser_numbers AS n ON n.number = e.dispenser LEFT JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE e.corrected_at IS NULL AND e.reported_on >= :reported_from AND e.reported_on <= :reported_to
   AND (e.reported_on > :after_day OR (e.reported_on = :after_day AND e.seq > :after_seq))
   AND (:also_foreign = 1 OR d.submitters IS NULL OR jsonb_exists(CAST(d.submitters AS jsonb), e.sender))
-GROUP BY e.reported_on, e.seq, e.sender, s.transaction_control, s.file_name
+GROUP BY e.reported_on, e.seq, e.sender, s.transaction_control, s.file_name, s.contact
 ORDER BY e.reported_on, e.seq LIMIT :most
 
 -- name: open_of sqlite

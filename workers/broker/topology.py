@@ -34,7 +34,7 @@ FILES, LOGINS = "pmp.files", "pmp.logins"
 
 APART: Mapping[str, tuple[str, ...]] = MappingProxyType(
     {
-        FILES: ("dispensation.file_submitted",),
+        FILES: ("dispensation.file_submitted", "dispensation.file_uploaded"),
         LOGINS: ("account.login_attempted", "account.login_succeeded", "account.login_failed"),
     }
 )

@@ -24,6 +24,7 @@ SENDER = {}
 """No person acts. Only rule 61 applies."""
 BY_ADMINISTRATOR = {"administrator": ADMINISTRATORS}
 BY_APPLICANT = {"registration_id": {"applicant"}}
+BY_CONTACT = {"contact": EVERYBODY}  # no account is needed: the register of dispensers decides for which pharmacies
 
 KINDS = {
     # Rules 20, 22, 26
@@ -72,9 +73,11 @@ KINDS = {
     "delegate.unlinked": {"delegate": ACTIVE | SUSPENDED, "supervisor": ACTIVE | SUSPENDED},
     # Rules 40–49, 61
     "dispensation.file_submitted": SENDER,
+    "dispensation.file_uploaded": BY_CONTACT,
     "dispensation.list_requested": SENDER,
     "dispensation.record_submitted": SENDER,
     "dispensation.records_submitted": SENDER,
+    "dispensation.zero_reported": BY_CONTACT,
     "dispenser.closed": SENDER,
     "dispenser.exemption_declared": SENDER,
     "dispenser.exemption_ended": SENDER,
@@ -133,6 +136,7 @@ KINDS = {
 }
 
 OWN_ROWS = {"reader": ACTIVE}
+OWN_PHARMACIES = OWN_ROWS | {"address": EVERYBODY}
 OWN_APPLICATION = ACTIVE | {"applicant", "rejected"}
 
 LISTS = {
@@ -144,16 +148,17 @@ LISTS = {
     "conduct_cases": BY_ADMINISTRATOR,
     "delegates": OWN_ROWS,
     "ended_links": OWN_ROWS,
-    "missing_days": OWN_ROWS,
-    "open_errors": OWN_ROWS,
+    "missing_days": OWN_PHARMACIES,
+    "open_errors": OWN_PHARMACIES,
     "open_tickets": BY_ADMINISTRATOR | {"staff": STAFF},
     "own_alerts": OWN_ROWS,
+    "pharmacies": OWN_PHARMACIES,
     "posted_alerts": BY_ADMINISTRATOR,
     "programme": None,
     "registration": {"applicant": OWN_APPLICATION | {"stranger", "named"}},  # an unknown id gets an empty list
     "registrations": BY_ADMINISTRATOR,
     "reviews_due": {"reader": CLINICIANS},
-    "submissions": OWN_ROWS,
+    "submissions": OWN_PHARMACIES,
     "terms": None,
     "today": BY_ADMINISTRATOR,
     "tickets": {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from messages.dispensation import DispensationFileSubmitted
+from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
 from notifier.render import preview_of
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.pharmacy_files import CREATED, PHARMACY, dispensing, file, hand_in, register
@@ -65,3 +65,13 @@ async def test_rule_47_the_digest_lists_senders_whose_reports_reached_nobody(ben
         "Reports that reached nobody (1)": ["new: 3 files"],
         "Fills with unknown drugs (4)": ["4 fills with 1 unknown code"],
     }
+
+
+async def test_rule_47_who_uploads_a_file_gets_its_report_and_reminders(bench: Bench) -> None:
+    """Also if the sender has an address of its own."""
+    await register(bench)
+    for content, notice in ((b"no such file", "failed"), (file("T1", dispensing("1", **BAD)), "status_report")):
+        await bench.send(DispensationFileUploaded(contact=OWN, content=content), sender="gateway")
+        assert bench.sent == [(f"submission.{notice}", OWN)]
+    await bench.sweep(bench.today + timedelta(days=1), "error_reminders")
+    assert bench.sent == [("submission.error_reminder", OWN)]

@@ -56,8 +56,9 @@ def test_a_dispensation_goes_to_one_queue_only() -> None:
         "dispensation.list_requested",
         "dispensation.record_submitted",
         "dispensation.records_submitted",
+        "dispensation.zero_reported",
     }
-    assert keys_of(plan(), FILES) == {"dispensation.file_submitted"}
+    assert keys_of(plan(), FILES) == {"dispensation.file_submitted", "dispensation.file_uploaded"}
 
 
 def test_logins_wait_apart_and_every_other_kind_of_account_has_its_queue() -> None:

@@ -1,0 +1,108 @@
+"""Take files and zero reports from the contact of a pharmacy, and limit them to that person's pharmacies (rules 42, 47, 61)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+
+from handlers.context import AnyContext, HandlerContext, PrepareContext
+from handlers.dispensing.parsing import ReadSubmission, check_rules, read_file
+from handlers.dispensing.reports import number_of
+from handlers.dispensing.submissions import store_submission, unknown_dispenser
+from handlers.outcomes import Done, Refuse
+from handlers.registry import handles
+from messages.asap.faults import shown
+from messages.asap.report import FileReport, PharmacyCounts
+from messages.asap.values import Pharmacy, ZeroReport
+from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
+from messages.message import normalise_address
+from store.contract import as_text
+from store.dispensing import dispensers, submissions
+from store.dispensing.dispensers import Dispenser
+
+_NUMBER_FIELDS = ("PHA01", "PHA02", "PHA03")
+
+
+def prepare_file_uploaded(message: DispensationFileUploaded, context: PrepareContext) -> ReadSubmission:
+    """Read and check the file before any lock is taken."""
+    return read_file(message.content, context.received_at, context.programme.policy)
+
+
+@handles(DispensationFileUploaded, prepare=prepare_file_uploaded)
+async def file_uploaded(context: HandlerContext[DispensationFileUploaded, ReadSubmission]) -> Done:
+    """Store a file like any other, unless it would touch a pharmacy that is not the contact's.
+
+    No setting softens this check, and a file that fails it leaves no trace in another pharmacy's lists.
+    """
+    message, read = context.message, context.prepared
+    contact = normalise_address(message.contact)
+    own = await _pharmacies_of(context, contact)
+    for one in read.pharmacies:
+        if errors := [fault for fault in one.faults if fault.severity == "error" and fault.field in _NUMBER_FIELDS]:
+            raise Refuse("not_your_pharmacy", f"{errors[0].message} Nothing of the file is stored.", field="content")
+    _check_own({one.dispenser for one in read.pharmacies} | await _voided(context, read, contact), own, "content")
+    return await store_submission(
+        context, read, file_name=message.file_name or "", body_bytes=len(message.content), contact=contact
+    )
+
+
+@handles(DispensationZeroReported)
+async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Done:
+    """Store that a pharmacy dispensed nothing on some days, like the zero report in a file (rule 42)."""
+    message = context.message
+    contact = normalise_address(message.contact or "")
+    if contact:
+        _check_own({message.dispenser}, await _pharmacies_of(context, contact), "dispenser")
+    known = await dispensers.get(context.tx, message.dispenser)
+    if known is None:
+        raise unknown_dispenser(message.dispenser)
+    if message.to_on > context.received_on:
+        raise Refuse("in_the_future", "The last day must be today or earlier.", field="to_on")
+    return await store_submission(
+        context, _as_submission(context, known), file_name="", body_bytes=len(context.envelope.body), contact=contact
+    )
+
+
+async def _pharmacies_of(context: AnyContext, contact: str) -> Mapping[str, Dispenser]:
+    """Return the contact's pharmacies by each of their numbers."""
+    own = await dispensers.of_contact(context.tx, contact)
+    if not own:
+        raise Refuse("not_your_pharmacy", "No registered pharmacy has this address as its contact.", field="contact")
+    return {number: one for one in own for number in one.numbers}
+
+
+def _check_own(numbers: Collection[str], own: Mapping[str, Dispenser], field: str) -> None:
+    """Refuse other numbers. The text is the same whether or not another pharmacy has the number."""
+    if others := sorted(number for number in numbers if number not in own):
+        text = f"You are not the contact of the pharmacy with the number {shown(others[0])}. Nothing is stored."
+        raise Refuse("not_your_pharmacy", text, field=field)
+
+
+async def _voided(context: AnyContext, read: ReadSubmission, contact: str) -> set[str]:
+    """Return the pharmacies of the transaction that a file withdraws as a whole. Their contact may have changed since."""
+    if read.report.form != "void":
+        return set()
+    earlier = await submissions.find_processed(context.tx, context.envelope.sender, read.control_number, contact)
+    return set() if earlier is None else set(map(number_of, json.loads(earlier.report)["pharmacies"]))
+
+
+def _as_submission(context: HandlerContext[DispensationZeroReported], known: Dispenser) -> ReadSubmission:
+    """Return a zero report as a file's reader would. The same days give the same number, so a repetition changes nothing."""
+    first, last = context.message.from_on, context.message.to_on
+    number = f"{known.dispenser}-{first:%Y%m%d}-{last:%Y%m%d}"
+    numbers = {"dea": known.dea, "ncpdp": known.ncpdp, "npi": known.npi}
+    counts = PharmacyCounts(**numbers, total=0, valid=0, with_warnings=0, with_errors=0)
+    pharmacy = Pharmacy(
+        index=0, line=0, **numbers, dispenser=known.numbers[0], name=known.name, fields=(), faults=(), is_valid=True
+    )
+    return ReadSubmission(
+        report=FileReport(None, number, "zero_report", (counts,), faults=(), faults_total=0, zero_reports=1),
+        control_number=number,
+        created_at=as_text(context.received_at),
+        content_digest=number,
+        rules=check_rules(context.policy, context.received_on),
+        pharmacies=(pharmacy,),
+        zero_reports=(ZeroReport(0, first.isoformat(), last.isoformat(), line=0, is_valid=True),),
+        runs=(),
+        errors=(),
+    )
