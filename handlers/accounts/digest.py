@@ -50,5 +50,5 @@ async def changes_reported(context: DigestContext) -> Rows:
     """Return who changed which parts of their profile since the last digest, without the values (rules 22, 27)."""
     changed = await suspensions.reported_changes(context.tx, *context.since_last)
     return first_rows(
-        [f"{account_id}: {', '.join(fields).replace('_', ' ')}" for account_id, fields in changed.items()]
+        [f"{account_id}: new {', '.join(fields).replace('_', ' ')}" for account_id, fields in changed.items()]
     )

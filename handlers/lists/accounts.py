@@ -45,6 +45,7 @@ async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAc
     page=20,
     states=get_args(State),
     is_searchable=True,
+    is_slow=True,
     query=lambda asked: "lists_accounts.one" if asked.only else "lists_accounts.found",
     values=_wanted,
 )

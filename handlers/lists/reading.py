@@ -120,7 +120,7 @@ async def list_requested(context: HandlerContext[ListRequested]) -> Done:
         return Done(await _sealed_page(context))
     public_key(context.message.answer_key)  # nothing can be refused after the commit
     await one.owners(context)
-    _filters(one, context.message)
+    _parameters(context, one)
     return Done()
 
 
@@ -136,8 +136,8 @@ async def _read(context: AnyContext) -> ListPage:
     message = context.message
     one = readable[message.list]
     owners = await one.owners(context)
-    filters = _filters(one, message)
-    rows = await _rows(context, one, owners, filters) if one.page else []
+    values = _parameters(context, one)
+    rows = await _rows(context, one, owners, values) if one.page else []
     items = await one.build(context, rows[: one.page])
     await _note_patients(context, items)
     following = str(rows[one.page - 1]["mark"]) if len(rows) > one.page else None
@@ -145,14 +145,11 @@ async def _read(context: AnyContext) -> ListPage:
 
 
 async def _rows(
-    context: AnyContext, one: ReadableList, owners: Sequence[str | OtherOwner], filters: Mapping[str, str]
+    context: AnyContext, one: ReadableList, owners: Sequence[str | OtherOwner], values: Mapping[str, Value]
 ) -> list[Row]:
     """Return the rows of a page, and at least one more if another page follows."""
     message = context.message
     query = one.query(message) if callable(one.query) else one.query or f"lists.{message.list}"
-    values = {"most": one.page + 1, "after": _after(message.after, one.first), **filters, **_days(context)}
-    if one.values is not None:
-        values |= one.values(message)
     rows = [
         row for owner in owners if isinstance(owner, str) for row in await context.tx.rows(query, owner=owner, **values)
     ]
@@ -163,6 +160,18 @@ async def _rows(
     if len(owners) > 1:
         rows.sort(key=lambda row: row["mark"], reverse=one.first != "")
     return rows
+
+
+def _parameters(context: AnyContext, one: ReadableList) -> Mapping[str, Value]:
+    """Return what the query may use besides the owner. Refuse a filter or mark that does not fit the list."""
+    message = context.message
+    values = {
+        "most": one.page + 1,
+        "after": _after(message.after, one.first),
+        **_filters(one, message),
+        **_days(context),
+    }
+    return values if one.values is None else {**values, **one.values(message)}
 
 
 def _filters(one: ReadableList, message: ListRequested | DispensationListRequested) -> Mapping[str, str]:

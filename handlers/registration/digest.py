@@ -60,9 +60,14 @@ async def delisted_accounts(context: DigestContext) -> Rows:
     31,
     "Accounts that share an NPI or DEA number",
     "Check whose number it is, and close the other account. Until then, health record systems cannot ask with this number.",
+    page="admin_account",
 )
 async def shared_numbers(context: DigestContext) -> Rows:
     """Return the accounts that got one number before new forms were compared (rules 3, 102)."""
     groups = [await numbers.rivals(context.tx, number) for number in await numbers.repeated(context.tx)]
-    rows = (" and ".join(f"{one.registration_id} ({one.state})" for one in group) for group in groups if group)
+    rows = (
+        f"{one.registration_id}: {one.state}, number also used by {other.registration_id}"
+        for group in groups
+        for one, other in zip(group, group[1:] + group[:1], strict=True)
+    )
     return first_rows(list(dict.fromkeys(rows)))

@@ -2,6 +2,9 @@
 
 from datetime import timedelta
 
+from handlers.one_time_codes import code_at
+from messages.account import AccountFactorAdded
+from tests.helpers.sessions import RECOVERY_CODES, SEED
 from tests.portal.people import ADMIN, OFFICER
 
 
@@ -68,7 +71,7 @@ async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     assert (bool(own.error_at("Phone number")), own.value("Last name")) == (True, "Okafor")
     await own.press("Save changes", {"Phone number": "860-555-0142"})
     assert "860-555-0142" in own.text
-    assert "Robin Okafor: last name, phone " in (await staff.open("/admin/today")).text + " "
+    assert "Robin Okafor: new last name, phone" in (await staff.open("/admin/today")).text
     await own.follow("Report a change in employment")
     await own.press("Report this change", {"What is true now?": "I have retired"})
     await staff.open("/admin/today")
@@ -111,3 +114,15 @@ async def test_terms_are_published_after_a_confirmation_and_only_once(portal):
     await browser.open("/admin/terms/new")
     await browser.press("Publish these terms", answers | {"I have checked": True})
     assert "already published" in browser.error_at("Name of the version")
+
+
+async def test_an_administrator_removes_a_lost_second_factor(portal):
+    doctor = await portal.person()
+    secrets = {"seed": SEED, "code": code_at(SEED, portal.clock()), "recovery_codes": " ".join(RECOVERY_CODES)}
+    await portal.does(AccountFactorAdded, account_id=doctor.id, **secrets)
+    browser = await opened(await portal.browser(await portal.person(ADMIN)), doctor)
+    await browser.follow("Remove second factor")
+    await browser.press("Remove second factor", {"How you checked": "Called back."})
+    assert "Second factor Not set up" in browser.text
+    assert "Called back." in browser.text
+    await portal.mail(doctor.email, "account.factor_removed")

@@ -19,12 +19,11 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     await check(hers)
     await press(hers, "Change your details")
     await fill(hers, {"Job title": "Medical director"})
-    await check(hers)
     await press(hers, "Save changes")
 
     staff = await site.browser(admin)
     await staff.goto("/")
-    await expect(staff.get_by_text(f"{doctor.name}: job")).to_be_visible()
+    await expect(staff.get_by_text(f"{doctor.name}: new job")).to_be_visible()
     await check(staff)
     await press(staff, "Terms")
     await check(staff)

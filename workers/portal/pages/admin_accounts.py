@@ -92,7 +92,7 @@ _ACTS: Final = {
     "suspend": _Act(
         AccountSuspended,
         "Suspend account",
-        "The user is signed out at once and cannot sign in. Delegates can no longer search for this user.",
+        "The user is signed out at once and cannot sign in. Delegates can no longer search in this user’s name.",
         "The account is suspended. The user gets an e-mail.",
         (Choice("ground", "Reason", options=_BREACHES), _REASON, _UNTIL),
         is_dangerous=True,
@@ -136,7 +136,10 @@ def _offered(account: ListedAccount) -> dict[str, str]:
         "revoke": "revoked" in account.decisions,
         "remove-factor": account.has_factor,
     }
-    return {name: act.label for name, act in _ACTS.items() if fits[name]}
+    labels = {name: act.label for name, act in _ACTS.items() if fits[name]}
+    if any(one.cause == "administrator" for one in account.causes):
+        labels["suspend"] = "Change suspension"
+    return labels
 
 
 @page("/admin/accounts", "administer")
@@ -151,7 +154,7 @@ async def find_accounts(visit: Visit) -> Response:
             hint="Part of a name is enough. A DEA, NPI, CSP or license number must be whole.",
             is_optional=True,
         ),
-        Choice("state", "Show", options={"any": "All accounts"} | states, is_optional=True),
+        Choice("state", "Show", options={"any": "All accounts"} | states),
         button="Search",
         name="search",
         initial={"state": "any"},

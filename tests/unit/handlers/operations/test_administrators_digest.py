@@ -133,7 +133,7 @@ async def test_rule_22_a_reported_change_is_listed_with_a_link_and_without_its_v
     await open_account(bench.store, "REG-1")
     await bench.send(AccountProfileChanged(account_id="REG-1", last_name="Okafor"))
     await bench.sweep(bench.now.date() + timedelta(days=1), "administrators_digest")
-    assert bench.digest["Changes that users reported (1)"] == ["REG-1: last name"]
+    assert bench.digest["Changes that users reported (1)"] == ["REG-1: new last name"]
     html = preview_of(bench.written[-1]).html
     assert '/admin/accounts/REG-1"' in html
     assert "Okafor" not in html

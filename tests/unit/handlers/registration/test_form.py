@@ -161,7 +161,10 @@ async def test_a_stored_pair_is_reported_and_its_number_finds_nobody(bench, clos
         await people.open_account(bench.store, name, npi=NPI, dea=DEA)
     assert [await found(bench, NPI), await found(bench, DEA)] == [None, None]
     await bench.sweep(bench.today, "administrators_digest")
-    assert bench.digest["Accounts that share an NPI or DEA number"] == ["ADA (active) and EVE (active)"]
+    assert bench.digest["Accounts that share an NPI or DEA number (2)"] == [
+        "ADA: active, number also used by EVE",
+        "EVE: active, number also used by ADA",
+    ]
     await close(bench, closed)
     assert await found(bench, NPI) == then
 
