@@ -16,6 +16,7 @@ from handlers.history.copies import open_copy
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from messages.message import is_sealed, kinds, sealed_fields
+from store.accounts import factors
 from store.contract import Store, Transaction
 from store.history import report_keys
 from store.history.requests import Copy
@@ -27,12 +28,13 @@ log = structlog.get_logger("pmp.keys")
 SEALING, REPORT, AUDIT, FIRST_AUDIT = "PMP_SEALING_KEYS", "PMP_REPORT_KEYS", "PMP_AUDIT_KEYS", "PMP_AUDIT_KEY"
 DERIVED: Final = "sealing-"
 """Begins the id of a report key that is derived from a sealing key."""
-REPORTS, TRAIL = "stored_reports", "audit_trail"
+REPORTS, TRAIL, FACTORS = "stored_reports", "audit_trail", "second_factors"
 _NAMES: Final = {
     REPORTS: "stored reports",
     "dead_letters": "dead letters",
     "waiting_messages": "waiting messages",
     "links": "links in unsent e-mails",
+    FACTORS: "second factors",
 }
 _SIX_YEARS = timedelta(days=2191)
 
@@ -71,6 +73,8 @@ async def uses(tx: Transaction, settings: Settings) -> list[KeyUse]:
         needs[(SEALING, key_id.removeprefix(DERIVED)) if is_derived else (REPORT, key_id)][REPORTS] += number
     async for what, key_id in _sealed(tx, Vault(settings.private_keys())):
         needs[SEALING, key_id][what] += 1
+    for key_id, number in (await factors.per_key(tx)).items():
+        needs[SEALING, key_id][FACTORS] = number
     for key_id in await key_uses.audit_keys(tx):
         if key_id or settings.audit_key.get_secret_value():  # a trail may have begun without any key
             needs[AUDIT if key_id else FIRST_AUDIT, key_id][TRAIL] = 1

@@ -64,7 +64,7 @@ async def check_still_running(context: AnyContext, _: object) -> None:
         raise SESSION_OVER
 
 
-@handles(SessionChecked, only_reads=True)
+@handles(SessionChecked, only_reads=True, is_recorded=False)
 async def check_session(context: HandlerContext[SessionChecked]) -> Done:
     """Return the user of a session, and note the activity (rule 120)."""
     session = await running(context, context.message.session)

@@ -17,9 +17,19 @@ from store.contract import EngineTransaction, Row, Transaction, Value
 from store.statements import statements
 
 NOT_CAPTURED: Final = frozenset(
-    {"journal_changes", "journal_notes", "journal_head", "attempts", "flow", "processes", "troubles", "sign_ins"}
+    {
+        "journal_changes",
+        "journal_notes",
+        "journal_head",
+        "attempts",
+        "flow",
+        "processes",
+        "troubles",
+        "sign_ins",
+        "sessions",
+    }
 )
-"""The journal's own tables, and those that describe running processes."""
+"""The journal's own tables, and those that describe running processes and sessions. A recovery ends all sessions."""
 PAGE: Final = 2000
 
 _POSTGRES_FUNCTIONS = (

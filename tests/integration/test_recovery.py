@@ -5,8 +5,11 @@ from __future__ import annotations
 import json
 import shutil
 import socket
+from datetime import timedelta
 from pathlib import Path
 
+from messages.session import SessionChecked
+from store.accounts import sessions
 from tests.fault.load import each_once, publish, tickets
 from tests.helpers.databases import rows
 from tests.helpers.site import site_on
@@ -14,6 +17,7 @@ from workers import factory
 from workers.broker.declare import changes, declare
 from workers.broker.journal_notes import JournalNotes
 from workers.broker.topology import JOURNAL, plan
+from workers.client import Publisher
 from workers.consuming.notes import NoteWriter
 from workers.local.rabbitmq import Broker
 
@@ -29,7 +33,14 @@ async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_
         everything = await site.start()
         await publish(site.amqp_url, load[:30])
         await each_once(site, load[:30])
+        session = sessions.Session(
+            "0" * 64, "link", "", "bo@example.org", factory.now(), factory.now() + timedelta(hours=1)
+        )
+        async with factory.open_store(site.settings()) as store:
+            await store.write(lambda tx: sessions.insert(tx, session))
         assert (await site.pmp("backup", str(backup)))[0] == 0
+        async with Publisher(site.amqp_url, app_id="portal") as portal:  # the journal gets it, and the inbox does not
+            assert (await portal.ask(SessionChecked(session=session.session_hash))).status == "accepted"
         assert backup.stat().st_mode & 0o777 == 0o600
         await publish(site.amqp_url, load[30:])
         await each_once(site, load)
@@ -44,6 +55,7 @@ async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_
         found = json.loads(told)
         assert (code, found["read"], found["new"]) == (0, 60, 30)
         assert found["findings"] == []
+        assert site.counted.rows("SELECT holder FROM sessions") == []
         code, told = await site.pmp("prove", "--json")
         assert (code, json.loads(told)["faults"]) == (0, 0), told
 

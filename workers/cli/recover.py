@@ -10,6 +10,7 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from store import age
+from store.accounts import sessions
 from store.contract import Store, Transaction
 from store.messaging import outbox
 from store.operations import journal, paused
@@ -72,6 +73,7 @@ async def recover(
                 held, in_queues = await _decide_again(settings, processor, begins_at), 0
             else:
                 held = await store.write(outbox.hold_mails)
+        await store.write(sessions.end_all)  # the backup may have some that ended later
         findings = await store.read(journal.open_findings)  # also those of a run that was interrupted
     if json:
         print_json(

@@ -140,7 +140,7 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
 
     Wait until portals have used the newer key for 7 days: this command does not see RabbitMQ's queues and journal.
 
-    Exit code 1: dead letters, waiting messages or unsent e-mails still need the key.
+    Exit code 1: dead letters, waiting messages, unsent e-mails or second factors still need the key.
     """
     site = site_settings()
     sealing, reports = _texts(site.sealing_keys), _texts(site.report_keys)
@@ -150,6 +150,8 @@ async def retire(key_id: Annotated[str, Parameter(help="An older sealing key.")]
     needed_by = set(use.needed_by or ())
     if needed_by - {key_uses.REPORTS}:
         hint(f"The key {key_id} is still needed by {use.needs}. Finish or discard the messages and e-mails first.")
+        if key_uses.FACTORS in needed_by:
+            hint("The nightly sweep `factor_seeds` moves second factors to the newest key.")
         return AT_FAULT
     if needed_by:
         derived = key_uses.DERIVED + key_id

@@ -35,6 +35,7 @@ from workers.consuming.notes import ROWS_BYTES_MAX, Chain, Note
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consuming.unrecorded import is_unrecorded
 from workers.runtime.service_loop import Failures
 
 log = structlog.get_logger("pmp.journal")
@@ -77,16 +78,16 @@ class Survey:
         return await self.processor.store.read(unit)
 
     async def _handle(self, batch: Sequence[Delivered]) -> None:
-        sent = [to_envelope(one) for one in batch if not _is_ours(one)]
+        sent = [to_envelope(one) for one in batch if _is_recorded(one)]
         new = {one.key for one in await self.processor.store.read(lambda tx: inbox.unknown(tx, sent))}
         self.read += len(sent)
         self.new |= new
         keys = (one.key for one in sent)
         for one in batch:
-            if not _is_ours(one):
+            if _is_recorded(one):
                 if (key := next(keys)) in new and self.chain.reaches_backup:
                     self._after_backup.add(key)
-            elif one.properties.get("type") == NOTE:
+            elif _is_ours(one) and one.properties.get("type") == NOTE:
                 self.chain.add(one.body)
 
 
@@ -150,7 +151,7 @@ class Replay:
         ]
 
     async def _handle(self, batch: Sequence[Delivered]) -> None:
-        sent = [to_envelope(one) for one in batch if not _is_ours(one)]
+        sent = [to_envelope(one) for one in batch if _is_recorded(one)]
         new = {one.key for one in await self.processor.store.read(lambda tx: inbox.unknown(tx, sent))}
         for _, same_time in groupby(sent, lambda one: one.sent_at):
             group = list(same_time)
@@ -214,6 +215,11 @@ async def refuse_unrecovered_backup(
                 "The journal has later changes than this database, so it is a restored backup or has lost commits. "
                 "Run `pmp recover` first."
             )
+
+
+def _is_recorded(one: Delivered) -> bool:
+    """Return whether this is a message that the inbox must have."""
+    return not _is_ours(one) and not is_unrecorded(kind_of(one.properties, one.routing_key))
 
 
 def _is_ours(one: Delivered) -> bool:

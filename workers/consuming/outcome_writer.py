@@ -44,6 +44,8 @@ class Summary:
     """Whether something is to be sent, or a deferred message is due."""
     private_answers: list[tuple[HandlerContext[Any, Any], Mapping[str, JsonValue] | None]] = field(default_factory=list)
     """The messages whose answers are sent right after the commit, with the result if it is known already."""
+    unrecorded_answers: list[tuple[Envelope, str]] = field(default_factory=list)
+    """The answers to messages that leave no record. They are sent right after the commit, too."""
 
 
 @dataclass(slots=True)

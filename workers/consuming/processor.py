@@ -33,6 +33,7 @@ from workers.consuming.answers import accepted
 from workers.consuming.attempt import SERVICE_AWAY, Attempt, Dead, PreparedMessage, Wait, after_failure, reason_of
 from workers.consuming.notes import NoteWriter, Sealed
 from workers.consuming.outcome_writer import OutcomeWriter, Summary, body_to_keep
+from workers.consuming.unrecorded import answer_unrecorded, is_unrecorded
 from workers.runtime import metrics
 from workers.runtime.logs import places
 
@@ -149,6 +150,11 @@ class Processor:
             self.wake()
         if summary.private_answers:  # together, so that they wait for the store only once
             await asyncio.gather(*starmap(self._answer_privately, summary.private_answers))
+        for envelope, answer in summary.unrecorded_answers:
+            try:
+                await self.send_privately(envelope, answer)
+            except Exception as error:  # noqa: BLE001 - the sender asks again
+                _log_lost_answer(envelope, error)
 
     async def _answer_privately(
         self, context: HandlerContext[Any, Any], result: Mapping[str, JsonValue] | None
@@ -160,25 +166,29 @@ class Processor:
                 result = await self.store.read(lambda tx: make(replace(context, tx=tx)))
             await self.send_privately(context.envelope, accepted(context.envelope, Done(result)))
         except Exception as error:  # noqa: BLE001 - the message is committed, so this must not look like its failure
-            log.warning(
-                "private_answer_lost", kind=context.envelope.kind, error=type(error).__name__, where=places(error)
-            )
+            _log_lost_answer(context.envelope, error)
 
     async def write_outcomes(
         self, tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
     ) -> Summary:
         """Claim the messages, run the handlers, answer duplicates and write all outcomes."""
-        claimed = await _claim(tx, attempt, messages, now)
+        recorded, unrecorded = list[PreparedMessage](), list[PreparedMessage]()
+        for one in messages:
+            is_plain = attempt.deferred is None and one.decision is None
+            (unrecorded if is_plain and is_unrecorded(one.envelope.kind) else recorded).append(one)
+        claimed = await _claim(tx, attempt, recorded, now) if recorded else Claimed({})
         if claimed is None:
             return Summary()
         writer = OutcomeWriter(tx, self.programme, attempt, now, claimed.anyone_waits)
         new, duplicates = [], []
-        for one in messages:
+        for one in recorded:
             seq = claimed.pop(one.envelope.key, None)
             (duplicates.append(one) if seq is None else new.append((seq, one)))
         await writer.handle(new)
         for one in duplicates:
             await writer.answer_duplicate(one)
+        for one in unrecorded:
+            await answer_unrecorded(tx, one, self.programme, now, writer.summary)
         if attempt.is_counted:
             for envelope in attempt.envelopes:
                 await inbox.forget_attempts(tx, envelope)
@@ -209,6 +219,10 @@ def _is_large(envelope: Envelope) -> bool:
 def _log_outcomes(summary: Summary) -> None:
     for (kind, outcome), number in sorted(Counter(summary.outcomes).items()):
         log.info("settled", kind=kind, outcome=outcome, messages=number)
+
+
+def _log_lost_answer(envelope: Envelope, error: Exception) -> None:
+    log.warning("private_answer_lost", kind=envelope.kind, error=type(error).__name__, where=places(error))
 
 
 def _log_failure(envelope: Envelope, error: Exception) -> None:

@@ -71,6 +71,9 @@ def test_a_sealing_key_is_retired_only_when_nothing_is_locked(old_site, pmp, mon
         "UPDATE outbox SET state = 'sent'",
     ):
         number(old_site, finish)
+    number(old_site, "INSERT INTO second_factors VALUES ('ADA', 'k1', 'k1.seed', 0, 0, '', '2026-06-15')")
+    assert pmp("keys", "retire", "k1")[:2] == (1, "")
+    number(old_site, "DELETE FROM second_factors")
     install(monkeypatch, pmp("keys", "retire", "k1")[1])
     assert "k1" not in listed(pmp)
     assert listed(pmp)["sealing-k1"]["needed_by"] == {"stored_reports": reports}
