@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from functools import cached_property
 from typing import Any, Protocol, TypeVar
+from urllib.parse import urlencode
 
 from pydantic import BaseModel
 from pydantic_core import to_json
@@ -87,6 +88,10 @@ class Visit:
         """Return where the user wanted to go before signing in, or the start page. Never another site."""
         wanted = self.request.query_params.get("next", "")
         return wanted if _LOCAL_PATH.fullmatch(wanted) else "/"
+
+    def with_next(self, path: str) -> str:
+        """Return the address of a further step, after which ``next_page`` is still the same."""
+        return f"{path}?{urlencode({'next': self.next_page}, safe='/')}"
 
     # The session.
 

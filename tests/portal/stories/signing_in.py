@@ -1,0 +1,111 @@
+"""Stories 4 and 12: passwords, new terms and the second factor."""
+
+from datetime import timedelta
+
+from playwright.async_api import expect
+
+from handlers.one_time_codes import code_at
+from messages.account import AccountTermsPublished
+from tests.portal.chromium import check, fill, press
+from tests.portal.people import ADMINISTRATOR
+
+NEW, NEWER = "Lighthouse-Keeper7", "Harbor-Pilot-29"
+
+
+async def sign_in(page, person, password):
+    await fill(page, {"E-mail address": person.email, "Password": password})
+    await press(page, "Sign in")
+
+
+async def ask_for_reset(page, address):
+    await page.goto("/forgot-password")
+    await fill(page, {"E-mail address": address})
+    await press(page, "Send the link")
+    return (await page.inner_text("main")).replace(address, "")
+
+
+async def set_password(page, password, button="Set the password", **more):
+    await fill(page, more | {"New password": password, "Confirm new password": password})
+    await press(page, button)
+
+
+async def shows(page, words):
+    await expect(page.locator("main")).to_contain_text(words)
+
+
+async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(site):
+    doctor, page = await site.person(), await site.browser()
+    await page.goto("/sign-in")
+    await check(page)
+    await press(page, "Reset your password")
+    await check(page)
+    assert await ask_for_reset(page, f"nobody.{doctor.email}") == await ask_for_reset(page, doctor.email)
+    await check(page)
+
+    link, plain = await site.link(doctor.email, "Set a new password"), await site.browser(java_script_enabled=False)
+    await plain.goto(link)
+    await set_password(plain, NEW, **{"Link from the e-mail": link})
+    await shows(plain, "Your password is changed")
+    await page.goto(link)
+    await check(page)
+    await set_password(page, NEWER)
+    await shows(page, "This link no longer works")
+
+    text = "1. Search only for your own patients.\n\n2. Keep your password to yourself."
+    version = f"2026-{doctor.form['last_name']}"
+    await site.does(
+        AccountTermsPublished, version=version, effective_on=site.today, administrator=ADMINISTRATOR, text=text
+    )
+    await page.goto("/account/password")
+    await sign_in(page, doctor, NEW)
+    await shows(page, "Search only for your own patients.")
+    await check(page)
+    await fill(page, {"I have read": True})
+    await press(page, "Accept")
+
+    await set_password(page, NEWER, "Change the password", **{"Current password": doctor.password})
+    await shows(page, "This is not your current password")
+    await check(page)
+    await set_password(page, NEWER, "Change the password", **{"Current password": NEW})
+    await sign_in(page, doctor, NEWER)
+    await expect(page.get_by_role("button", name="Sign out")).to_be_visible()
+
+
+async def test_12_a_user_adds_a_second_factor(site):
+    doctor = await site.person()
+    page = await site.browser(doctor)
+    await page.goto("/account/factor")
+    await check(page)
+    seed = (await page.inner_text("#key")).replace(" ", "")
+
+    async def enter(code, button="Sign in"):
+        await fill(page, {"Code": code})
+        await press(page, button)
+
+    async def sign_in_again(password):
+        await press(page, "Sign out")
+        await sign_in(page, doctor, password)
+
+    used = code_at(seed, site.site.clock())
+    await enter(used, "Add the app")
+    recovery_codes = await page.locator("#codes li").all_inner_texts()
+    await check(page)
+    await press(page, "I have saved my codes")
+
+    await sign_in_again(doctor.password)
+    await enter(used)
+    await shows(page, "it was used before")
+    await check(page)
+    await enter(recovery_codes[0])
+    await page.goto("/account/factor")
+    await shows(page, "9")
+    await check(page)
+
+    await ask_for_reset(page, doctor.email)
+    await page.goto(await site.link(doctor.email, "Set a new password"))
+    await set_password(page, NEW)
+    await sign_in(page, doctor, NEW)
+    await enter(recovery_codes[0])
+    await shows(page, "it was used before")
+    await enter(code_at(seed, site.site.clock() + timedelta(seconds=30)))
+    await expect(page.get_by_role("button", name="Sign out")).to_be_visible()
