@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from handlers.context import HandlerContext
+from handlers.dates import moment_text
 from handlers.history.answers import public_key, sealed_answer
 from handlers.history.permission import Asker, reader_of
 from handlers.history.requests import own_request, respond
@@ -36,7 +37,11 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
         collect_until=context.today + timedelta(days=context.policy.history_collect_days),
         now=context.now,
     )
-    facts = {"name": investigator.name, "request_id": request.request_id}
+    facts = {
+        "name": investigator.name,
+        "request_id": request.request_id,
+        "asked_at_text": moment_text(request.asked_at, context.policy),
+    }
     context.notify("history.decided", investigator.email, facts, occasion=request.request_id)
     return DONE
 
