@@ -81,12 +81,23 @@ def portal_settings(settings: Settings) -> PortalSettings:
 
 
 def refuse_open_portal(settings: Settings) -> None:
-    """Refuse to show the portal to other machines.
+    """Refuse to show the portal to other machines without TLS and a second factor.
 
     Raises:
         Misconfigured: names the setting that is missing or wrong.
     """
     if not settings.portal_listen:
         raise Misconfigured("There is no portal, because PMP_PORTAL_LISTEN is empty.")
-    if not (is_loopback(settings.portal_listen) and is_loopback(urlsplit(settings.portal_url).netloc)):
-        raise Misconfigured("Without a second factor, PMP_PORTAL_LISTEN and PMP_PORTAL_URL must name this machine.")
+    url = urlsplit(settings.portal_url)
+    listens_elsewhere, is_elsewhere = not is_loopback(settings.portal_listen), not is_loopback(url.netloc)
+    faults = [
+        ("portal_url" not in settings.model_fields_set, "Set PMP_PORTAL_URL to its address in browsers."),
+        (url.path.strip("/") != "", "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."),
+        (listens_elsewhere and settings.portal_certificate is None, "Set PMP_PORTAL_CERTIFICATE, or let the portal listen on "
+         "127.0.0.1 behind a proxy that encrypts."),
+        ((listens_elsewhere or is_elsewhere) and url.scheme != "https", "PMP_PORTAL_URL must begin with https://."),
+        ((listens_elsewhere or is_elsewhere) and not settings.programme.second_factor_required, "Other machines can reach it, "
+         "so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."),
+    ]  # fmt: skip
+    if why := [text for is_wrong, text in faults if is_wrong]:
+        raise Misconfigured(f"The portal cannot start like this. {why[0]}")

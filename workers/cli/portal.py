@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import logging
 
-from workers.cli.app import broker_url, site_settings
+from workers.cli.app import broker_url, own_settings
 from workers.cli.output import hint
+from workers.local.site_file import running_site
 from workers.portal_role import run_portal
 from workers.runtime.process import run as run_to_end
 from workers.runtime.process import tune_interpreter
@@ -16,7 +17,7 @@ def portal() -> None:
 
     It needs a broker user, the public sealing key and a folder for documents, but no database.
     """
-    settings = site_settings(level=logging.INFO)
+    settings = running_site(own_settings(level=logging.INFO), is_portal=True)
     broker_url(settings)
 
     def ready() -> None:

@@ -11,6 +11,7 @@ from pydantic import SecretStr
 
 from handlers.publishers import all_rights
 from workers.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_keys_of_store
+from workers.local.portal_user import PORTAL_USER, with_portal_user
 from workers.local.private import write_private
 from workers.local.sample_account import TEST_ACCOUNT
 from workers.settings import Settings
@@ -23,7 +24,7 @@ _HEADER = """\
 """
 
 
-def running_site(settings: Settings, local: Path = LOCAL) -> Settings:
+def running_site(settings: Settings, local: Path = LOCAL, *, is_portal: bool = False) -> Settings:
     """Return the settings for a command while ``pmp up`` runs. Missing values come from its files."""
     found: dict[str, object] = {}
     if not settings.amqp_url.get_secret_value() and (local / SITE_FILE).is_file():
@@ -33,13 +34,27 @@ def running_site(settings: Settings, local: Path = LOCAL) -> Settings:
         found["console_listen"] = site.get("PMP_CONSOLE_LISTEN", settings.console_listen)
         if not settings.publishers:  # as for the processes of `pmp up`
             found |= all_rights(site.get("RABBITMQ_USER", "guest"))
+        if "PORTAL_KINDS" in site:
+            if "portal_url" not in settings.model_fields_set:
+                found["portal_url"] = site["PMP_PORTAL_URL"]
+            if is_portal:
+                found["amqp_url"] = SecretStr(site["PORTAL_AMQP_URL"])
+            settings = with_portal_user(settings.model_copy(update=found), tuple(site["PORTAL_KINDS"].split(",")))
+            found = {}
     if not settings.sealing_keys and (local / SEALING_KEY).is_file():
         found["sealing_keys"] = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
     return with_keys_of_store(settings, local).model_copy(update=found)
 
 
 @contextmanager
-def site_file(site: Settings, public_key: tuple[str, str], local: Path = LOCAL) -> Iterator[Path]:
+def site_file(
+    site: Settings,
+    public_key: tuple[str, str],
+    local: Path = LOCAL,
+    *,
+    portal_login: SecretStr | None = None,
+    logins: Mapping[str, str] | None = None,
+) -> Iterator[Path]:
     """Write the file while the site runs. Each line is ``NAME=value``, so that every shell and language can read it."""
     url = site.amqp_url.get_secret_value()
     login = urlsplit(url)
@@ -54,6 +69,11 @@ def site_file(site: Settings, public_key: tuple[str, str], local: Path = LOCAL) 
         "SEALING_PUBLIC_KEY": public_key[1],
         "TEST_ACCOUNT": TEST_ACCOUNT,
     }
+    if site.portal_listen and portal_login is not None:
+        values["PMP_PORTAL_URL"] = site.portal_url
+        values["PORTAL_AMQP_URL"] = portal_login.get_secret_value()
+        values["PORTAL_KINDS"] = ",".join(site.publishers[PORTAL_USER])
+    values |= {f"SAMPLE_{name.upper()}_PASSWORD": password for name, password in (logins or {}).items()}
     file = local / SITE_FILE
     file.unlink(missing_ok=True)
     write_private(file, _HEADER + "".join(f"{name}={value}\n" for name, value in values.items()))

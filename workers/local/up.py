@@ -6,7 +6,7 @@ import asyncio
 import base64
 import socket
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
@@ -24,13 +24,26 @@ from workers.broker.queue_depths import depths
 from workers.broker.topology import plan
 from workers.local.example_drugs import has_only_examples, start_with_examples
 from workers.local.keys import KEY_ID, SEALING_KEY, make_key, make_keys_of_store, read_sealing_key, with_keys_of_store
+from workers.local.portal_user import PORTAL_USER, add_portal_user, with_portal_user
 from workers.local.private import Say
 from workers.local.rabbitmq import private_rabbitmq
 from workers.local.sample_account import add_test_account
+from workers.local.sample_site import (
+    LOGINS_FILE,
+    SAMPLE_PATIENT,
+    add_sample_users,
+    address_of,
+    is_new,
+    sample_logins,
+    send_sample_fills,
+)
 from workers.local.site_file import LOCAL, site_file
+from workers.portal.routing import sent_kinds
+from workers.portal_role import serving_portal
 from workers.runtime.process import migrated
 from workers.settings import Settings
 from workers.settings.descriptions import masked
+from workers.web.console.guard import is_loopback
 from workers.web.role import new_link
 
 Server = TypeVar("Server")
@@ -45,28 +58,97 @@ async def up(settings: Settings, say: Say) -> None:
     is_private = not settings.amqp_url.get_secret_value()
     async with prepared(settings, say) as placed:
         entrance = placed.entrance_listen or "127.0.0.1:8485"
-        site = with_free_addresses(placed.model_copy(update={"entrance_listen": entrance}))
-        key = factory.programme_of(site).vault.sealing_key
+        site = with_portal(placed.model_copy(update={"entrance_listen": entrance}), is_private=is_private)
+        programme = factory.programme_of(site)
+        key = programme.vault.sealing_key
         public_key = (key.key_id, base64.b64encode(key.public_key).decode())
         if (
             is_private and site.transport == "folder"
         ):  # so the first file gets its e-mail before a pharmacy is registered
             site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
+        needs_samples, logins, portal_login = False, {}, site.amqp_url
         if is_private:
             async with factory.open_store(site) as store:
+                needs_samples = bool(site.portal_listen) and await is_new(store)
                 await start_with_examples(store, site.programme.ndc_digits, factory.now())
                 await add_test_account(store, factory.now())
+                if needs_samples and _is_only_here(site):
+                    await add_sample_users(store, programme, factory.now(), LOCAL / LOGINS_FILE)
+                logins = dict(await sample_logins(store, LOCAL / LOGINS_FILE))
                 if await has_only_examples(store):
                     say("Drugs:        made-up examples. For real data, run `pmp drugs update` first.")
-        with site_file(site, public_key) if is_private else nullcontext() as file:
+            if site.portal_listen:
+                portal_login = await add_portal_user(site)
+        with (
+            site_file(site, public_key, portal_login=portal_login, logins=logins)
+            if is_private
+            else nullcontext() as file
+        ):
             for line in whereabouts(site, public_key, file):
                 say(line)
             say(f"HTTP:         http://{site.entrance_listen}")
             if site.console_listen:
                 async with factory.open_store(site) as store:
                     say(f"Console:      {await new_link(store, site)} (works once)")
-            await bootstrap.run(site, on_ready=lambda: say("Ready. Press Ctrl-C to stop."))
+            portal = site.model_copy(update={"amqp_url": portal_login})
+            async with serving_portal(portal) if site.portal_listen else nullcontext():
+                await _run_roles(site, say, logins, needs_fills=needs_samples and bool(logins))
         say("Stopping. The last messages are finished first.")
+
+
+async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, needs_fills: bool) -> None:
+    """Run the roles. When they work, send the sample fills and say where the portal is."""
+    working = asyncio.Event()
+
+    async def greet() -> None:
+        await working.wait()
+        if needs_fills:
+            url = site.amqp_url.get_secret_value()
+            try:
+                senders = (urlsplit(url).username or "guest", PORTAL_USER)
+                await send_sample_fills(url, senders, site.programme.local_date(factory.now()))
+            except PmpError as error:
+                say(f"warning: The site has no sample fills. {error}")
+        if site.portal_listen:
+            say(f"Portal:       {site.portal_url}")
+        for name, password in logins.items():
+            say(f"              {address_of(name):<26}{password}")
+        if logins:
+            say(f"              A made-up patient: {SAMPLE_PATIENT}")
+        say("Ready. Press Ctrl-C to stop.")
+
+    greeting = asyncio.create_task(greet())
+    try:
+        await bootstrap.run(site, on_ready=working.set)
+    finally:
+        greeting.cancel()
+
+
+def with_portal(settings: Settings, *, is_private: bool) -> Settings:
+    """Return the settings with free addresses, and with the portal that this site runs.
+
+    A private site runs one unless it names another. While only this machine can reach it, it needs no second factor.
+    """
+    given = settings.model_fields_set
+    if is_private and given.isdisjoint({"portal_listen", "portal_url"}):
+        settings = settings.model_copy(update={"portal_listen": "127.0.0.1:8480"})
+    site = with_free_addresses(settings)
+    if "portal_url" in given:  # It names the port, so no other one helps.
+        site = site.model_copy(update={"portal_listen": settings.portal_listen})
+    elif site.portal_listen:
+        scheme = "https" if site.portal_certificate else "http"
+        site = site.model_copy(update={"portal_url": f"{scheme}://{site.portal_listen}"})
+    if not (is_private and site.portal_listen):
+        return site
+    if _is_only_here(site) and "second_factor_required" not in site.programme.model_fields_set:
+        site = site.model_copy(
+            update={"programme": site.programme.model_copy(update={"second_factor_required": False})}
+        )
+    return with_portal_user(site, sent_kinds())
+
+
+def _is_only_here(site: Settings) -> bool:
+    return is_loopback(site.portal_listen) and is_loopback(urlsplit(site.portal_url).netloc)
 
 
 async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
@@ -84,7 +166,7 @@ async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
 def with_free_addresses(settings: Settings) -> Settings:
     """Return the settings with other ports for the web pages if theirs are taken, so that two sites can run here."""
     free = {}
-    for name in ("console_listen", "entrance_listen", "health_listen"):
+    for name in ("console_listen", "entrance_listen", "portal_listen", "health_listen"):
         address: str = getattr(settings, name)
         host, _, port = address.rpartition(":")
         if address and _free_port(host, int(port)) is None and (other := _free_port(host, 0)):

@@ -1,8 +1,16 @@
 """What every page does in a browser."""
 
+import re
+
+import pytest
 from playwright.async_api import expect
 
-from tests.portal.chromium import check, press
+from messages.account import AccountLoginSucceeded
+from messages.errors import NotAuthorised
+from messages.session import SessionChecked, session_hash
+from tests.portal.chromium import check, fill, press
+from tests.portal.people import Person
+from workers.client import Publisher
 
 
 async def test_errors_get_the_focus_and_lead_to_their_fields(site):
@@ -28,3 +36,28 @@ async def test_a_user_is_warned_before_the_session_ends(site):
         await page.get_by_role("button", name="Stay signed in").click()
     assert await (await stayed.value).json() > 14 * 60
     await check(page)
+
+
+async def test_a_new_site_has_sample_users_and_a_portal_that_cannot_claim_a_login(site):
+    said = (site.folder / "log").read_text()
+    assert "warning: " not in said
+    assert f"Portal:       {site.url}\n" in said
+    logins = re.findall(r"^ +((\w+)@example\.org) +(\S+)$", said, re.MULTILINE)
+    assert len(logins) == 6
+    for address, name, password in logins:
+        assert site.env[f"SAMPLE_{name.upper()}_PASSWORD"] == password
+        cookie = await site.cookie_of(Person("", address, "", {}, password))
+        user = (await site.does(SessionChecked, session=session_hash(cookie))).result
+        assert (user["terms_to_accept"], user["factor"], user["is_limited"]) == (None, "none", False)
+    asked = ("--last", "Juniper", "--first", "Casey", "--born", "1975-04-28", "--as", "SAMPLE-PRESCRIBER")
+    assert "Oxycodone" in (await site.pmp("history", *asked))[1]
+    async with Publisher(site.env["PORTAL_AMQP_URL"], app_id="story") as publisher:
+        with pytest.raises(NotAuthorised):
+            await publisher.ask(AccountLoginSucceeded(address="admin@example.org"))
+    _, other = await site.another_portal()
+    page = await site.browser()
+    await page.goto(f"{other}/sign-in?next=/sign-out")
+    await fill(page, {"E-mail address": logins[0][0], "Password": logins[0][2]})
+    await press(page, "Sign in")
+    await page.goto("/sign-out")
+    await expect(page.get_by_role("link", name="My account")).to_be_visible()

@@ -1,0 +1,162 @@
+"""Fill a new private site with made-up users, terms, a pharmacy and recent fills, so that every page has something to show."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Final
+
+from handlers.context import Programme
+from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Patient, Prescriber, Record
+from messages.dispenser import DispenserRegistered
+from messages.errors import Misconfigured
+from messages.registration import Applicant, Consent, RegistrationSubmitted
+from store.accounts import accounts, delegates, terms
+from store.contract import Store, Transaction
+from store.registration import agencies, registrations
+from store.reviews import projection_progress
+from workers.client import Publisher
+from workers.local.private import write_private
+from workers.local.sample_account import TEST_ACCOUNT
+
+LOGINS_FILE: Final = "sample-logins"
+TERMS_VERSION: Final = "2026-01"
+_TERMS: Final = """\
+These are sample terms for a trial site. A real program publishes its own.
+
+1. Look up a patient only for the work that your role allows.
+2. Keep your password to yourself. Everything done with your account is recorded under your name.
+3. Tell the program when your name, workplace or license changes."""
+_BY: Final = "pmp up"
+
+
+@dataclass(frozen=True, slots=True)
+class _User:
+    role: str
+    form: Applicant
+
+
+_USERS: Final = {
+    "prescriber": _User("Physician (MD/DO)", Applicant(
+        first_name="Dana", last_name="Maple", dea_number="BM5550125", npi="1555010010", employer_name="Example Clinic"
+    )),
+    "delegate": _User("Prescriber Delegate – Licensed", Applicant(
+        first_name="Jo", last_name="Hazel", employer_name="Example Clinic"
+    )),
+    "pharmacist": _User("Pharmacist", Applicant(first_name="Pat", last_name="Linden", employer_name="Main Street Pharmacy")),
+    "investigator": _User("State Police", Applicant(first_name="Lee", last_name="Rowan", agency_name="Example Troop")),
+    "registry": _User("Medical Marijuana Registry", Applicant(first_name="Chris", last_name="Aspen", agency_name="Registry")),
+    "admin": _User("Admin", Applicant(first_name="Alex", last_name="Willow", employer_name="Program office")),
+}  # fmt: skip
+_PHARMACY: Final = Dispenser(dea="FM5550137", name="Main Street Pharmacy")
+_PATIENT: Final = Patient(
+    last_name="Juniper", first_name="Casey", date_of_birth=date(1975, 4, 28), gender="F", address="12 Example Lane",
+    city="Hartford", state="CT", zip="06103",
+)  # fmt: skip
+_FILLS: Final = (
+    *((ago, "00406051201", 90) for ago in range(155, 0, -30)),
+    (40, "00228207810", 30),
+    (10, "00228207810", 30),
+)
+"""Days ago, product and tablets for 30 days: half a year of an opioid, and lately a benzodiazepine with it."""
+SAMPLE_PATIENT: Final = f"{_PATIENT.first_name} {_PATIENT.last_name}, born {_PATIENT.date_of_birth:%B %d, %Y}"
+
+
+def address_of(name: str) -> str:
+    """Return the e-mail address of a sample user."""
+    return f"{name}@example.org"
+
+
+async def is_new(store: Store) -> bool:
+    """Return whether no site has ever run on this store. Any other may have real patients."""
+    has_account = await store.read(lambda tx: accounts.get(tx, TEST_ACCOUNT)) is not None
+    return not has_account and not (await store.read(projection_progress.horizon)).seq
+
+
+async def add_sample_users(store: Store, programme: Programme, now: datetime, file: Path) -> None:
+    """Publish the terms, and open an account for each group of users. Their passwords go into the file."""
+    passwords = {name: f"Try-{secrets.token_hex(6)}-7" for name in _USERS}
+    hashes = {name: programme.vault.hash(password) for name, password in passwords.items()}
+    today = programme.policy.local_date(now)
+    expires_on = today + timedelta(days=programme.policy.password_days)
+
+    async def unit(tx: Transaction) -> None:
+        await terms.publish(tx, TERMS_VERSION, today, by=_BY, now=now, text=_TERMS)
+        await terms.accept(tx, TEST_ACCOUNT, TERMS_VERSION, accepted_at=now, now=now)
+        for name, user in _USERS.items():
+            await _open_account(tx, name, user, hashes[name], now, today, expires_on)
+        await agencies.train(tx, _id("investigator"), trained_on=today, by=_BY, now=now)
+        await delegates.ask(tx, _id("delegate"), _id("prescriber"), now=now)
+        await delegates.decide(tx, _id("delegate"), _id("prescriber"), "approved", now=now)
+
+    _write_logins(file, passwords)
+    await store.write(unit)
+
+
+async def sample_logins(store: Store, file: Path) -> Mapping[str, str]:
+    """Return the first password of each sample user by name, if this store has them."""
+    return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _id("admin"))) else {}
+
+
+async def send_sample_fills(amqp_url: str, submitters: tuple[str, ...], today: date) -> None:
+    """Register the pharmacy and send its fills, as a gateway does.
+
+    Raises:
+        Misconfigured: the workers refused them.
+    """
+    doctor = _USERS["prescriber"].form
+    prescriber = Prescriber(
+        dea=doctor.dea_number, npi=doctor.npi, last_name=doctor.last_name, first_name=doctor.first_name
+    )
+    records = tuple(
+        Record.model_validate({
+            "dispenser": _PHARMACY, "patient": _PATIENT, "prescriber": prescriber, "prescription_number": f"7000{number}",
+            "written_on": today - timedelta(days=ago + 1), "filled_on": today - timedelta(days=ago), "refills_authorized": 0,
+            "fill_number": 0, "product_id": product, "quantity": Decimal(tablets), "days_supply": 30, "payment_type": "04",
+            "dosage_units": "01",
+        })
+        for number, (ago, product, tablets) in enumerate(_FILLS)
+    )  # fmt: skip
+    pharmacy = DispenserRegistered(
+        dea=_PHARMACY.dea, name="Main Street Pharmacy", dispenser_kind="pharmacy", submitters=submitters,
+        contact_email=address_of("pharmacist"),
+    )  # fmt: skip
+    async with Publisher(amqp_url, app_id=_BY) as publisher:
+        for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=records)):
+            if (answer := await publisher.ask(message)).status != "accepted":
+                raise Misconfigured(f"{message.kind} was not accepted ({answer.code}).")
+
+
+async def _open_account(
+    tx: Transaction, name: str, user: _User, password_hash: str, now: datetime, today: date, expires_on: date
+) -> None:
+    message = RegistrationSubmitted(
+        registration_id=_id(name), email=address_of(name), password=f"none.{'A' * 64}", role=user.role, applicant=user.form,
+        consent=Consent(terms_version=TERMS_VERSION, agreed_at=now),
+    )  # fmt: skip
+    await registrations.insert(
+        tx, message, role=user.role, state="administrator", password_hash=password_hash, verification_hash="",
+        verification_ends_at=now, now=now, seq=0,
+    )  # fmt: skip
+    registration = await registrations.get(tx, _id(name))
+    assert registration is not None
+    await registrations.decide(tx, registration, "approved", now=now, by=_BY, reason=None)
+    await accounts.open_account(tx, registration, set_on=today, expires_on=expires_on, now=now)
+
+
+def _write_logins(file: Path, passwords: Mapping[str, str]) -> None:
+    file.unlink(missing_ok=True)
+    write_private(file, "".join(f"{name} {password}\n" for name, password in passwords.items()))
+
+
+def _read_logins(file: Path) -> Mapping[str, str]:
+    lines = file.read_text().splitlines() if file.is_file() else []
+    return {name: password for name, _, password in (line.partition(" ") for line in lines)}
+
+
+def _id(name: str) -> str:
+    return f"SAMPLE-{name.upper()}"
