@@ -124,7 +124,8 @@ async def decide(
 
 async def listed(tx: Transaction, account_id: str, *, before: int, most: int) -> Sequence[Request]:
     """Return the requests by a user and by delegates for this user, newest first. An empty account selects all."""
-    rows = await tx.rows("history.of_user", account_id=account_id, before=before, most=most)
+    query = "history.of_user" if account_id else "history.of_all"
+    rows = await tx.rows(query, account_id=account_id, before=before, most=most)
     return [request_from_row(row) for row in rows]
 
 

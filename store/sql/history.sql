@@ -53,12 +53,22 @@ SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, an
 FROM history_requests WHERE state = 'received' AND no > :after ORDER BY no LIMIT :most
 
 -- name: of_user
--- Rule 114: A user's own requests and those of delegates for this user, newest first. An empty user selects all.
+-- Rule 114: A user's own requests and those of delegates for this user, newest first.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
-FROM history_requests
-WHERE no < :before AND (requester_id = :account_id OR on_behalf_of = :account_id OR CAST(:account_id AS TEXT) = '')
+FROM history_requests WHERE no IN (
+    SELECT no FROM (
+        SELECT no FROM history_requests WHERE requester_id = :account_id AND no < :before ORDER BY no DESC LIMIT :most) AS own
+    UNION ALL
+    SELECT no FROM (
+        SELECT no FROM history_requests WHERE on_behalf_of = :account_id AND on_behalf_of <> '' AND no < :before
+        ORDER BY no DESC LIMIT :most) AS delegated)
 ORDER BY no DESC LIMIT :most
+
+-- name: of_all
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+FROM history_requests WHERE no < :before ORDER BY no DESC LIMIT :most
 
 -- name: between
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,

@@ -7,6 +7,7 @@ import pytest
 
 from messages.account import AccountDeactivated
 from messages.delegate import DelegateLinked, DelegateUnlinked
+from messages.dispenser import DispenserRegistered
 from messages.history import HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseOpened
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, know_drugs
@@ -257,3 +258,33 @@ async def test_every_sort_of_user_has_a_to_do_page(portal):
     ):
         browser = await (await portal.browser(person)).open("/to-do")
         assert (browser.status, words in browser.text, "could not check" in browser.text) == (200, True, False), words
+
+
+async def test_an_administrator_and_an_examiner_give_what_their_roles_need(portal, doctor):
+    asked = {label: MARIA[label] for label in ("First name", "Last name", "Date of birth")}
+    browser = await searched(portal, await portal.person(ADMIN), asked | {"Reason": "A complaint"})
+    assert "Who looked" in browser.text
+    await browser.open("/activity")
+    await browser.press("Show the fills", {"Prescriber's": doctor.form["dea_number"], "Reason": "An audit"})
+    assert "Maria Quillfeather" in browser.text
+    examiner = await portal.person("Medical Examiner")
+    asked |= {"Case number": "D-1", "Date of death": portal.today}
+    browser = await searched(portal, examiner, asked)
+    assert "no open case" in browser.error_at("Case number")
+    await portal.does(ReviewCaseOpened, account_id=examiner.id, case_number="D-1")
+    assert "Oxycodone" in (await browser.press("Search")).text
+
+
+async def test_a_pharmacys_contact_sees_missing_days_on_the_to_do_page(portal):
+    contact = await portal.person("Pharmacist")
+    pharmacy = {"dea": "AB1234563", "name": "Elm Pharmacy", "dispenser_kind": "pharmacy", "submitters": ["portal"]}
+    await portal.does(DispenserRegistered, **pharmacy, contact_email=contact.email)
+    portal.clock.later(days=7)
+    assert "Send the missing reports" in (await (await portal.browser(contact)).open("/to-do")).text
+
+
+async def test_the_reports_styles_need_no_message(portal):
+    portal.broker.is_away = True
+    styles = (await (await portal.browser()).client.get("/report.css")).text
+    assert ".report h1{" in styles
+    assert not re.search(r"[{}]\s*(h1|table|body|a)\{", styles)

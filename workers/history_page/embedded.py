@@ -1,4 +1,4 @@
-"""Render a report as a part of another site's page. Its styles are a file, and they reach nothing outside it."""
+"""Render a report as a part of another site's page. Its styles are a file, and leave the rest of the page alone."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from workers.history_page.view import view
 _SELECTORS: Final = re.compile(r"(?:^|(?<=[{}]))\s*([^{}@;]+)\{")
 _RESET: Final = ".report :where(:not(svg,svg *,button)){all:revert}"
 """Takes back the site's styles. Drawings keep theirs, because their coordinates are styles too."""
+_COPIED: Final = (".band", ".m", ".t")
+"""Each lane of the timeline copies these shapes with ``<use>``, and a copy has no ancestors for a selector."""
 _ARTICLE: Final = Markup('<article class="report">{}{}</article>')
 
 
@@ -39,6 +41,8 @@ def stylesheet() -> str:
 
 
 def _scoped(selector: str) -> str:
+    if selector in _COPIED:
+        return selector
     return ".report" if selector in (":root", "body") else f".report {selector}"
 
 

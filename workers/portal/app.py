@@ -17,6 +17,7 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from messages.errors import Invalid, Misconfigured, Transient
+from workers.history_page import embedded
 from workers.portal import wording
 from workers.portal.acting import NotAllowed
 from workers.portal.posted import read_posted
@@ -50,6 +51,7 @@ def portal_app(site: Site) -> Starlette:
     async def no_such_page(request: Request, _: Exception) -> Response:
         return _problem(Visit(site, request), 404)
 
+    routes.append(Route("/report.css", lambda _: Response(embedded.stylesheet(), media_type="text/css")))
     return Starlette(
         routes=[*routes, Mount("/static", StaticFiles(packages=[("workers.portal", "static")]))],
         middleware=[Middleware(Guard, url=site.settings.url, what="portal")],

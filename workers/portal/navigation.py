@@ -15,6 +15,7 @@ _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
     ("Misuse", "/admin/conduct", "administer"),
     ("Agencies", "/admin/agencies", "administer"),
     ("Terms", "/admin/terms", "administer"),
+    ("Patients", "/search", "administer"),
     ("Search", "/search", "search"),
     ("My requests", "/requests", "search"),
     ("Cases", "/cases", "cases"),

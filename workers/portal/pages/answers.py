@@ -10,7 +10,7 @@ from starlette.responses import Response
 from messages.answer import Answer
 from messages.history_report import HistoryAnswer, HistoryReport
 from workers.history_page import embedded, fills, gaps, wording
-from workers.portal.routing import Audience, page
+from workers.portal.routing import Audience
 from workers.portal.visit import Visit, result_of
 from workers.web.console.guard import policy_with_style
 
@@ -57,9 +57,3 @@ def _show_fills(visit: Visit, answer: HistoryAnswer, report: HistoryReport, *, i
         fills=fills,
         is_reopened=is_reopened,
     )
-
-
-@page("/report.css", "anyone")
-async def report_styles(_: Visit) -> Response:
-    """Return the styles of the report."""
-    return Response(embedded.stylesheet(), media_type="text/css")

@@ -17,7 +17,7 @@ from workers.portal.visit import Visit
 
 _BACK: Final = ("Back to the list", "/delegates")
 _REASON: Final = Text(
-    "reason", "Reason", hint="We send it to the delegate by e-mail. Do not name a patient.", is_optional=True
+    "reason", "Reason", hint="The delegate may get it by e-mail. Do not name a patient.", is_optional=True
 )
 
 
@@ -133,7 +133,7 @@ async def decide_link(visit: Visit) -> Response:
         return visit.render("delegates/request.html", "Approve a delegate", form=form, link=link, back=_BACK)
     if form.values["decision"] == "refuse":
         return visit.redirect("/delegates", f"You refused {link.delegate.name}, who cannot look up patients for you.")
-    when = "now" if link.delegate_standing == "active" else "once the program has approved the account"
+    when = "now" if link.delegate_standing == "active" else "once the account is active"
     return visit.redirect("/delegates", f"You approved {link.delegate.name}, who can look up patients for you {when}.")
 
 

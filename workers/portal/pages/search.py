@@ -126,7 +126,8 @@ async def activity(visit: Visit) -> Response:
     if answer := await form.send(HistoryActivityRequested, request_id=_request_id(visit, form), period=period):
         return show_answer(visit, answer)
     title = "Fills under my name" if is_own else "Fills of a prescriber or pharmacy"
-    lead = "See what pharmacies have reported under your DEA number or NPI, for all patients." if is_own else ""
+    lead = "See what pharmacies have reported under your DEA number or NPI, for all patients."
+    lead = lead if is_own else "Enter the number of one prescriber or of one pharmacy."
     return visit.render("form.html", title, form=form, back=("Back to the search", "/search"), lead=lead)
 
 
