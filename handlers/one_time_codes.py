@@ -51,7 +51,7 @@ def step_of(seed: str, code: str, moment: datetime) -> int | None:
 
 def setup_address(seed: str, *, account: str, issuer: str) -> str:
     """Return the ``otpauth`` address that apps read from a QR code."""
-    return _totp(seed).get_provisioning_uri(account, issuer)
+    return _totp(seed).get_provisioning_uri(account, issuer).replace("+", "%20")  # some apps would show the plus
 
 
 def recovery_hash(account_id: str, code: str) -> str:

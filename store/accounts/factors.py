@@ -37,8 +37,9 @@ async def get(tx: Transaction, account_id: str) -> Factor | None:
 
 
 async def put(tx: Transaction, factor: Factor) -> None:
-    """Store a factor in place of the account's present one."""
+    """Store a factor in place of the account's present one. From now on, only releases that check it may use the store."""
     await _write(tx, "factors.put", factor)
+    await tx.run("factors.refuse_older_releases")
 
 
 async def set_use(tx: Transaction, factor: Factor) -> None:

@@ -114,11 +114,11 @@ class People:
         mail = await self.mail(address, words)
         return re.search(re.escape(self.site.settings.url) + r"/[^\s>]*", mail.text)[0]
 
-    async def applicant(self, role=PRESCRIBER, *, supervisor=None, is_verified=True, email="", **form):
+    async def applicant(self, role=PRESCRIBER, *, supervisor=None, is_verified=True, email="", agrees_to="", **form):
         """Register somebody."""
         person = made_up(role, email, **form)
         terms = (await self.does(ListRequested, list="terms")).result["items"]
-        version = next((one["version"] for one in terms if one["in_force"]), "2026-01")
+        version = agrees_to or next((one["version"] for one in terms if one["in_force"]), "2026-01")
         await self.does(
             RegistrationSubmitted, registration_id=person.id, email=person.email, password=person.password, role=role,
             applicant=person.form, consent={"terms_version": version, "agreed_at": self.site.clock()},

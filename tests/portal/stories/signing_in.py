@@ -1,6 +1,6 @@
 """Stories 4 and 12: passwords, new terms and the second factor."""
 
-from datetime import timedelta
+from datetime import date, timedelta
 
 from playwright.async_api import expect
 
@@ -34,7 +34,13 @@ async def shows(page, words):
 
 
 async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(site):
-    doctor, page = await site.person(), await site.browser()
+    # Both versions are older than those of `pmp up`, so other stories do not notice them.
+    for year in (2019, 2020):
+        await site.does(
+            AccountTermsPublished, version=str(year), effective_on=date(year, 1, 1), administrator=ADMINISTRATOR,
+            text="Search only for your own patients.",
+        )  # fmt: skip
+    doctor, page = await site.person(agrees_to="2019"), await site.browser()
     await page.goto("/sign-in")
     await check(page)
     await press(page, "Reset your password")
@@ -51,14 +57,9 @@ async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(si
     await set_password(page, NEWER)
     await shows(page, "This link no longer works")
 
-    text = "1. Search only for your own patients.\n\n2. Keep your password to yourself."
-    version = f"2026-{doctor.form['last_name']}"
-    await site.does(
-        AccountTermsPublished, version=version, effective_on=site.today, administrator=ADMINISTRATOR, text=text
-    )
     await page.goto("/account/password")
     await sign_in(page, doctor, NEW)
-    await shows(page, "Search only for your own patients.")
+    await shows(page, "Our terms have changed")
     await check(page)
     await fill(page, {"I have read": True})
     await press(page, "Accept")
@@ -98,7 +99,7 @@ async def test_12_a_user_adds_a_second_factor(site):
     await check(page)
     await enter(recovery_codes[0])
     await page.goto("/account/factor")
-    await shows(page, "9")
+    await expect(page.locator("main dd")).to_have_text("9")
     await check(page)
 
     await ask_for_reset(page, doctor.email)
