@@ -101,7 +101,7 @@ class Access:
             return "refused"
         if account is None:
             return "waiting"
-        if not account.is_open:
+        if account.state != "active":
             return "refused"
         return self._renew(sent, account)
 
@@ -145,7 +145,7 @@ class Access:
         account = self.book.accounts.get(message.account_id)
         if account is None:
             return "waiting"
-        if not account.is_open or self.book.is_taken(message.new_email):
+        if account.state != "active" or self.book.is_taken(message.new_email):
             return "refused"
         self.changes[message.new_email.lower()] = Reset(
             account.account_id, sent.at + timedelta(hours=24), message.new_email
@@ -173,7 +173,10 @@ class Access:
         return "done"
 
     def terms_accepted(self, message: a.AccountTermsAccepted) -> str:
-        if message.account_id not in self.book.accounts or message.version not in self.terms:
+        account = self.book.accounts.get(message.account_id)
+        if account is not None and not account.is_open:
+            return "refused"
+        if account is None or message.version not in self.terms:
             return "waiting"
         self.accepted.add((message.account_id, message.version))
         return "done"

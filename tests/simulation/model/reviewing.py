@@ -98,7 +98,7 @@ class Reviewing:
 
     def case_closed(self, message: ReviewCaseClosed) -> str:
         place = (message.account_id, message.case_number)
-        if place not in self.cases:
+        if place not in self.cases or self.book.accounts[message.account_id].state != "active":
             return "refused"
         self.cases.discard(place)
         return "done"
@@ -117,7 +117,8 @@ class Reviewing:
         if author is None:
             return "refused"
         is_administrator = message.administrator is not None and self.book.is_administrator(message.administrator)
-        if message.author != author and not is_administrator:
+        is_author = message.author == author and self.book.accounts[author].state == "active"
+        if not is_author and not is_administrator:
             return "refused"
         del self.alerts[message.alert_id]
         return "done"

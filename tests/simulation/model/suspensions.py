@@ -7,7 +7,7 @@ from datetime import date, datetime
 
 from messages import account as a
 from messages.credential import CredentialChanged, CredentialRosterReceived
-from tests.simulation.model.book import DEPENDS_ON, PRESCRIBERS, Account, Book
+from tests.simulation.model.book import DEPENDS_ON, ENDED, PRESCRIBERS, Account, Book
 from tests.simulation.model.calendar import local_day
 from tests.simulation.sent import SentMessage
 
@@ -33,6 +33,12 @@ class Suspensions:
             self.in_question.add(account.account_id)
         return "done"
 
+    def _without_account(self, message: a.FromAdministrator) -> str:
+        """Wait only for an account that somebody has applied for (rule 20)."""
+        applied = self.book.registrations.get(message.account_id)
+        is_pending = applied is not None and applied.state not in ENDED
+        return "waiting" if is_pending and self.book.is_administrator(message.administrator) else "refused"
+
     def kept(self, message: a.AccountEligibilityKept) -> str:
         if message.account_id not in self.in_question or not self.book.is_administrator(message.administrator):
             return "refused"
@@ -44,8 +50,10 @@ class Suspensions:
         account = self.book.accounts.get(message.account_id)
         if message.until is not None and message.until <= local_day(sent.at):
             return "refused"
-        if account is None or not self.book.is_administrator(message.administrator) or not account.is_open:
-            return "waiting" if account is None else "refused"
+        if account is None:
+            return self._without_account(message)
+        if not self.book.is_administrator(message.administrator) or not account.is_open:
+            return "refused"
         account.causes[ADMINISTRATOR] = message.until
         self.in_question.discard(account.account_id)
         self._move(sent.at, account, "suspended")
@@ -57,7 +65,7 @@ class Suspensions:
         account = self.book.accounts.get(message.account_id)
         state = "revoked" if isinstance(message, a.AccountRevoked) else "deactivated"
         if account is None:
-            return "waiting"
+            return self._without_account(message)
         is_possible = account.is_open or (account.state, state) == ("deactivated", "revoked")
         if not is_possible or not self.book.is_administrator(message.administrator):
             return "refused"
@@ -70,7 +78,7 @@ class Suspensions:
         """Reinstate, unless a credential keeps the account suspended (rules 20 and 21)."""
         account = self.book.accounts.get(message.account_id)
         if account is None:
-            return "waiting"
+            return self._without_account(message)
         if account.state == "active" or not self.book.is_administrator(message.administrator):
             return "refused"
         if account.state == "suspended" and ADMINISTRATOR not in account.causes:
