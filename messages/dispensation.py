@@ -64,8 +64,8 @@ class DispensationFileUploaded(Message):
 
     about = ""
     acted_by = person(contact="anyone")  # naming the person only narrows what the sender may do
-    rights = allow(contact="anyone")
-    refusals = codes("not_your_pharmacy", *DispensationFileSubmitted.refusals)
+    rights = allow(contact="contact")
+    refusals = codes("account_not_active", "not_your_pharmacy", *DispensationFileSubmitted.refusals)
     events = publishes("submission.processed")
     returns = SubmissionReport
     refuses_with = SubmissionReport
@@ -83,8 +83,11 @@ class DispensationZeroReported(Message):
 
     about = "dispenser"
     acted_by = person(contact="anyone")
-    rights = allow(contact="anyone")
-    refusals = codes("dispenser_unknown", "file_failed", "in_the_future", "not_your_pharmacy", "zero_report_refused")
+    rights = allow(contact="contact")
+    refusals = codes(
+        "account_not_active", "dispenser_unknown", "file_failed", "in_the_future", "not_your_pharmacy",
+        "zero_report_refused",
+    )  # fmt: skip
     events = publishes("submission.processed")
     returns = SubmissionReport
     refuses_with = SubmissionReport

@@ -9,7 +9,7 @@ from typing import Final, Literal
 
 Standing = Literal[
     "anyone", "applicant", "applicant_or_user", "holder", "active_holder", "holder_by_address", "user",
-    "supervisor", "delegate", "reviewer", "investigator", "card_checker", "record_reader", "history_reader",
+    "contact", "supervisor", "delegate", "reviewer", "investigator", "card_checker", "record_reader", "history_reader",
     "request_reader", "staff", "administrator", "programme_manager",
 ]  # fmt: skip
 """What the acting person must be at the moment when the message is handled."""
@@ -22,6 +22,7 @@ STANDINGS: Final[Mapping[Standing, str]] = MappingProxyType({
     "active_holder": "the user of an active account",
     "holder_by_address": "the user of an active or suspended account",
     "user": "the user of an active account",
+    "contact": "the contact of a pharmacy, who needs no account but must not be suspended or revoked",
     "supervisor": "an active user whose role has delegates",
     "delegate": "an active delegate",
     "reviewer": "an active user who treats patients, or a linked delegate",

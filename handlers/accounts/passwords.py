@@ -125,5 +125,7 @@ def check_password(
         text = (
             f"The password was not sealed within {minutes} minutes of its arrival: seal it again, and check the clock."
         )
-        raise Refuse(f"{field}_not_readable", text, field=field)
+        if field == "current_password":
+            raise Refuse("current_password_not_readable", text, field=field)
+        raise Refuse("password_not_readable", text, field=field)
     return CheckedPassword(context.programme.vault.is_password_of(present, contents.secret), compared_with=present)

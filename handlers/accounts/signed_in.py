@@ -5,10 +5,11 @@ from __future__ import annotations
 from handlers.accounts.access import has_full_access
 from handlers.context import Context
 from handlers.rights.staff import is_administrator
+from handlers.rights.users import is_barred
 from handlers.roles import Role
 from messages.message import normalise_address
 from messages.session import Right, SignedIn
-from store.accounts import accounts, addresses, applicants, factors, sessions, terms
+from store.accounts import accounts, applicants, factors, sessions, terms
 from store.accounts.accounts import Account
 from store.accounts.sessions import Session
 
@@ -92,8 +93,9 @@ async def _applicant(context: Context, session: Session, seconds_left: int) -> S
 async def _link_holder(context: Context, address: str, seconds_left: int) -> SignedIn:
     """Give a pharmacy's reports only to a contact without an account, so that a link skips no factor or revocation."""
     has_account = await accounts.by_address(context.tx, address) is not None
-    is_revoked = any(one.state == "revoked" for one in await addresses.accounts_of(context.tx, address))
-    may_report = not has_account and not is_revoked and await reports_for_pharmacy(context, address)
+    may_report = (
+        not has_account and not await is_barred(context, address) and await reports_for_pharmacy(context, address)
+    )
     return SignedIn(
         holder="link",
         address=address,

@@ -10,7 +10,7 @@ from handlers.accounts.access import active_account
 from handlers.context import AnyContext
 from handlers.lists.reading import OtherOwner
 from handlers.outcomes import Refuse
-from handlers.rights.users import actor_of
+from handlers.rights.users import actor_of, check_contact
 from messages.dispensation import DispensationListRequested
 from messages.message import normalise_address
 from store.accounts import accounts
@@ -96,6 +96,8 @@ async def submitter(context: AnyContext) -> Sequence[str]:
 
 async def contact(context: AnyContext) -> Sequence[str]:
     """Return the address of the reader. The contact of a pharmacy needs no account."""
+    if context.message.address is not None:
+        await check_contact(context, context.message.address, "address")
     return [normalise_address(context.message.address or (await _account(context)).email)]
 
 

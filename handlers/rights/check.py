@@ -25,6 +25,7 @@ _CHECKS: Final[Mapping[Standing, Check | None]] = MappingProxyType({
     "active_holder": users.check_active_holder,
     "holder_by_address": users.check_holder_by_address,
     "user": users.check_user,
+    "contact": users.check_contact,
     "supervisor": users.check_supervisor,
     "delegate": users.check_delegate,
     "reviewer": patients.check_reviewer,

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from handlers.context import AnyContext
+from handlers.context import AnyContext, Context
 from handlers.outcomes import Defer, Refuse
 from handlers.roles import Role
-from store.accounts import accounts, delegates
+from store.accounts import accounts, addresses, delegates
 from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.registration import agencies
@@ -97,6 +97,21 @@ async def check_holder_by_address(context: AnyContext, address: str, field: str)
 async def check_user(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse an account that is not active."""
     await active_account(context, account_id, field=field)
+
+
+async def is_barred(context: Context, address: str) -> bool:
+    """Return whether the account of an address is suspended or revoked. One that was only given up bars nobody."""
+    known = await addresses.accounts_of(context.tx, address)
+    counted = [one for one in known if one.is_present] or known
+    return any(one.state in ("suspended", "revoked") for one in counted)
+
+
+async def check_contact(context: AnyContext, address: str, field: str) -> None:
+    """Refuse the contact of a pharmacy whose access was taken away. The register says for which pharmacies they act."""
+    if await is_barred(context, address):
+        raise Refuse(
+            "account_not_active", "The account of this address is suspended or revoked (rule 20).", field=field
+        )
 
 
 async def check_supervisor(context: AnyContext, address: str, field: str) -> Account:

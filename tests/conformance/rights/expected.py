@@ -24,7 +24,10 @@ SENDER = {}
 """No person acts. Only rule 61 applies."""
 BY_ADMINISTRATOR = {"administrator": ADMINISTRATORS}
 BY_APPLICANT = {"registration_id": {"applicant"}}
-BY_CONTACT = {"contact": EVERYBODY}  # no account is needed: the register of dispensers decides for which pharmacies
+CONTACTS = (
+    ACTIVE | WITHOUT_ACCOUNT | {"deactivated"}
+)  # rules 20, 61: the register of dispensers decides for which pharmacies
+BY_CONTACT = {"contact": CONTACTS}
 
 KINDS = {
     # Rules 20, 22, 26
@@ -136,7 +139,7 @@ KINDS = {
 }
 
 OWN_ROWS = {"reader": ACTIVE}
-OWN_PHARMACIES = OWN_ROWS | {"address": EVERYBODY}
+OWN_PHARMACIES = OWN_ROWS | {"address": CONTACTS}
 OWN_APPLICATION = ACTIVE | {"applicant", "rejected"}
 
 LISTS = {
