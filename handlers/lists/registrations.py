@@ -30,8 +30,9 @@ def _query(asked: ListRequested) -> str:
         return "lists_registrations.one"
     if asked.search or asked.state == "all":
         return "lists_registrations.found"
-    by_state = {None: "waiting", "pending": "pending"}
-    return f"lists_registrations.{by_state.get(asked.state, 'in_state')}"
+    if asked.state == "pending":
+        return "lists_registrations.pending"
+    return "lists_registrations.in_state" if asked.state else "lists_registrations.waiting"
 
 
 @oldest_first(

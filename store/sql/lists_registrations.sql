@@ -47,5 +47,5 @@ WHERE state_since >= substr(:after, 1, 10) AND state_since || ' ' || registratio
     AND (CAST(:state AS TEXT) IN ('', 'all', state) OR (:state = 'pending' AND decided_at IS NULL))
     AND (lower(first_name || ' ' || last_name) LIKE :pattern ESCAPE '!' OR lower(last_name || ', ' || first_name) LIKE :pattern ESCAPE '!'
         OR email_key LIKE :pattern ESCAPE '!' OR lower(registration_id) = :search
-        OR lower(applicant) LIKE '%:"' || substr(:pattern, 2, length(:pattern) - 2) || '"%' ESCAPE '!')
+        OR replace(lower(applicant), ':"' || :search || '"', '') <> lower(applicant))
 ORDER BY state_since, mark LIMIT :most

@@ -12,6 +12,7 @@ from messages.session import SignedIn
 NAMED_BY_THE_FORM: Final = frozenset({
     "account.email_change_confirmed", "account.login_attempted", "account.password_reset",
     "account.password_reset_requested", "conduct.reported", "registration.email_verified", "registration.submitted",
+    "registration.form_checked",
     "registration.verification_requested", "session.code_entered", "session.link_opened", "session.link_requested",
     "ticket.opened",
 })  # fmt: skip

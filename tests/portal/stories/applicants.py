@@ -1,0 +1,123 @@
+"""A dentist registers, sends her documents, and is approved."""
+
+import re
+from datetime import date
+
+from playwright.async_api import expect
+
+from tests.portal.chromium import check, fill, press
+from tests.portal.people import ADMIN, PASSWORD, made_up
+
+FORM, PHOTO = ("form.pdf", b"%PDF-1.7 a signed form"), ("id.png", b"\x89PNG\r\n\x1a\n a photo")
+
+
+async def sign_in(page, person):
+    await fill(page, {"E-mail address": person.email, "Password": person.password})
+    await press(page, "Sign in")
+
+
+async def test_a_dentist_registers_with_a_wrong_dea_number(site):
+    dana, page = made_up("Dentist"), await site.browser()
+    await page.goto("/register")
+    await check(page)
+    await fill(page, {"Your role": "Dentist"})
+    await press(page, "Continue")
+    await fill(page, {
+        "E-mail address": dana.email, "First name": "Dana", "Last name": dana.form["last_name"],
+        "Date of birth": date(1980, 1, 31), "Phone number": "860-555-0100", "License number": "DEN.4711",
+        "DEA number": "AB1234564", "NPI": dana.form["npi"], "CSP number": dana.form["csp_number"],
+        "Employer’s name": "Elm Dental", "Employer’s address": "1 Elm Street, Hartford",
+    })  # fmt: skip
+    await press(page, "Continue")
+    await expect(page.get_by_label("DEA number", exact=True)).to_have_accessible_description(
+        re.compile("not a valid DEA number")
+    )
+    await expect(page.get_by_label("Employer’s name")).to_have_value("Elm Dental")
+    await check(page)
+    await fill(page, {"DEA number": dana.form["dea_number"]})
+    await press(page, "Continue")
+    await check(page)
+    await fill(page, {"Password": PASSWORD, "Password again": PASSWORD})
+    await page.get_by_role("checkbox").check()
+    await page.get_by_role("button", name="Submit registration").dblclick()
+    await expect(page.get_by_role("heading", name="Check your e-mail")).to_be_visible()
+    await page.goto(await site.link(dana.email, "Confirm your e-mail address"))
+    await check(page)
+    await press(page, "Confirm my address")
+    await sign_in(page, dana)
+    await expect(page.get_by_role("link", name="Send your photo ID")).to_be_visible()
+    await check(page)
+    assert [mail.notice for mail in await site.mails(dana.email)].count("registration.received") == 1
+
+
+async def test_an_applicant_resets_her_password_and_uploads_the_form(site):
+    dana, page = await site.applicant("Dentist"), await site.browser()
+    await page.goto("/forgot-password")
+    await fill(page, {"E-mail address": dana.email})
+    await page.get_by_role("main").get_by_role("button").click()
+    await page.goto(await site.link(dana.email, "password_reset"))
+    dana.password = "Another-Summer-7!"
+    for box in await page.get_by_label(re.compile("password", re.IGNORECASE)).all():
+        await box.fill(dana.password)
+    async with page.expect_navigation():
+        await page.get_by_role("main").get_by_role("button").click()
+    await page.goto(await site.link(dana.email, "Send your documents"))
+    await sign_in(page, dana)
+    await press(page, "Print the identity form")
+    await expect(page.get_by_text("Sample.")).to_be_visible()
+    await check(page)
+    await page.go_back()
+    await fill(page, {"File": FORM})
+    await press(page, "Upload")
+    await check(page)
+    file = await page.get_by_role("link", name="Notarized identity form").get_attribute("href")
+    assert await (await page.request.get(file)).body() == FORM[1]
+    other = await site.browser(await site.applicant())
+    for address in page.url, file:
+        assert (await other.goto(address)).status == 403
+
+
+async def test_an_administrator_asks_for_corrections_and_approves(site):
+    dana = await site.applicant("Dentist")
+    own, page = await site.browser(dana), await site.browser(await site.person(ADMIN))
+    await own.goto(await site.link(dana.email, "Send your documents"))
+    await fill(own, {"File": FORM})
+    await press(own, "Upload")
+
+    await page.goto("/admin/registrations")
+    await page.get_by_label("Name, e-mail address or number").fill(dana.form["last_name"])
+    await press(page, "Search")
+    await check(page)
+    await press(page, dana.name)
+    await page.get_by_text("Add a document that came by fax").click()
+    await fill(page, {"Which document is it?": "Photo ID", "File": PHOTO})
+    await press(page, "Add document")
+    await press(page, "Accept Photo ID")
+    card = page.get_by_role("region", name="Notarized identity form")
+    await card.get_by_text("Report a problem").click()
+    await card.get_by_label("A signature or the notary’s seal is missing").check()
+    await check(page)
+    await press(page, "Ask for a new one")
+    await page.get_by_text("Ask the applicant a question").click()
+    await fill(page, {"Your question": "Is your employer Elm Dental?"})
+    await press(page, "Send question")
+
+    await own.goto(await site.link(dana.email, "Send your documents"))
+    await expect(own.get_by_text("seal is missing")).to_be_visible()
+    await fill(own, {"File": ("signed.pdf", FORM[1] + b" with a seal")})
+    await press(own, "Upload")
+    await own.goto(await site.link(dana.email, "information_wanted"))
+    await check(own)
+    await fill(own, {"Your answer": "Yes, since May."})
+    await press(own, "Send answer")
+    await press(own, "Correct your details")
+    await fill(own, {"Employer’s name": "Elm Dental"})
+    await press(own, "Save changes")
+
+    await page.reload()
+    await press(page, "Accept Notarized identity form")
+    await expect(page.get_by_text("Yes, since May.")).to_be_visible()
+    await check(page)
+    await page.get_by_label("I have verified").check()
+    await press(page, "Approve")
+    assert "Elm Dental" in (await site.mail(dana.email, "registration.approved")).text

@@ -1,0 +1,168 @@
+"""The pages of applicants, and the administrator's page of a registration."""
+
+from contextlib import nullcontext
+from datetime import date
+from hashlib import sha256
+
+import pytest
+
+from messages.account import AccountDeactivated, AccountTermsPublished
+from messages.approval import ApprovalSupervisorDecided
+from messages.errors import Permanent
+from messages.registration import RegistrationInformationSupplied
+from tests.portal.in_process import portal_in
+from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD
+from workers.cli import admin as command
+from workers.portal import documents
+
+PDF = ("form.pdf", b"%PDF-1.7 a signed form")
+DETAILS = {
+    "E-mail address": "lee@example.org", "First name": "Lee", "Last name": "<b>Helper", "Date of birth": date(1990, 1, 2),
+    "Phone number": "860-555-0100", "License number": "L-1", "Employer’s name": "Elm & Oak",
+}  # fmt: skip
+CHECKED = {"I have verified this person’s identity and eligibility": True}
+
+
+def passwords(first=PASSWORD, again=PASSWORD):
+    return {"Password": first, "Password again": again, "I have read the terms of use and agree to them": True}
+
+
+async def opened(portal, person, path):
+    browser = await portal.browser(person)
+    await browser.open(path)
+    return browser
+
+
+async def test_a_delegate_registers_and_each_error_is_at_its_field(portal):
+    doctor = await portal.person()
+    await portal.does(
+        AccountTermsPublished, version="9", effective_on=portal.today, text="Be kind.", administrator=ADMINISTRATOR
+    )
+    browser = await opened(portal, None, "/register")
+    await browser.press("Continue", {"Your role": DELEGATE})
+    await browser.press("Continue", DETAILS | {"Supervisor’s e-mail address": "nobody@example.org"})
+    assert "active prescriber" in browser.error_at("Supervisor’s e-mail address")
+    await browser.press("Continue", {"Supervisor’s e-mail address": doctor.email})
+    assert "<b>Helper" in browser.text and "Be kind." in browser.text
+    await browser.press("Change your answers")
+    assert (browser.value("Employer’s name"), browser.errors) == ("Elm & Oak", [])
+    await browser.press("Continue")
+    await browser.press("Submit registration", passwords(again="Other-2026!"))
+    assert browser.error_at("Password again")
+    await browser.press("Submit registration", passwords("short", "short"))
+    assert "8 characters" in browser.error_at("Password")
+    await portal.applicant(email="lee@example.org")  # somebody was faster
+    await browser.press("Submit registration", passwords())
+    assert "already" in browser.error_at("E-mail address")
+    assert PASSWORD not in browser.response.text
+    await browser.press("Continue", {"E-mail address": "lee2@example.org"})
+    click = browser.filled("Submit registration", passwords())
+    for _ in range(2):
+        await browser.send(click)
+        assert browser.path == "/register/sent"
+    assert portal.counted.rows("SELECT terms_version FROM registrations WHERE email = 'lee2@example.org'") == [("9",)]
+
+
+async def test_an_expired_link_offers_a_new_one_and_a_used_one_leads_on(portal):
+    person = await portal.applicant(is_verified=False)
+    link = await portal.link(person.email, "Confirm")
+    own = await opened(portal, person, f"/registrations/{person.id}/documents")
+    assert "Confirm your e-mail address first" in own.text
+    portal.clock.later(hours=49)
+    browser = await opened(portal, None, link)
+    await browser.press("Confirm my address", {"Link from the e-mail": link})
+    assert "expired" in browser.error_at("Link from the e-mail")
+    await browser.press("Send me a new link")
+    link = await portal.link(person.email, "email_verification")
+    for said in "is confirmed", "already":
+        await browser.open(link)
+        await browser.press("Confirm my address", {"Link from the e-mail": link})
+        assert said in browser.text
+
+
+async def test_only_small_documents_of_known_types_are_kept(portal, monkeypatch):
+    person, folder = await portal.applicant(), portal.site.settings.documents
+    browser = await opened(portal, person, f"/registrations/{person.id}/documents")
+    for content, said in (b"<html>", "must be a PDF"), (b"%PDF-" + bytes(11 * 2**20), "too large"):
+        await browser.press("Upload", {"File": ("a.pdf", content)})
+        assert said in browser.error_at("File")
+    assert not list(folder.glob("*"))
+    monkeypatch.setattr(documents, "PER_REGISTRATION_MAX", 1)
+    await browser.press("Upload", {"File": PDF})
+    assert "as many files as we can take" in browser.text
+    await browser.follow("Notarized identity form")
+    assert (browser.response.content, browser.response.headers["content-disposition"][:10]) == (PDF[1], "attachment")
+    address = browser.path
+    assert (await opened(portal, await portal.applicant(), address)).status == 403
+    assert (await opened(portal, await portal.person(), f"/admin{address}")).status == 403
+    (folder / sha256(PDF[1]).hexdigest()).write_bytes(b"%PDF- changed")
+    await browser.open(address)
+    assert (browser.status, "damaged" in browser.text) == (404, True)
+
+
+async def test_a_refused_delegate_names_another_supervisor_and_withdraws(portal):
+    first, second = await portal.person(), await portal.person()
+    person = await portal.applicant(DELEGATE, supervisor=first)
+    await portal.does(ApprovalSupervisorDecided, registration_id=person.id, supervisor=first.email, decision="refuse")
+    browser = await opened(portal, person, await portal.link(person.email, "supervisors_refused"))
+    assert "Refused" in browser.text
+    await browser.press("Ask for approval", {"Supervisor’s e-mail address": second.email})
+    await portal.mail(second.email, "supervisor_asked")
+    await browser.follow("Withdraw your registration")
+    await browser.press("Withdraw my registration")
+    assert "is withdrawn" in browser.text
+
+
+async def test_old_links_show_the_approved_form(portal):
+    person = await portal.person(OFFICER, is_trained=False)
+    for step in "", "/documents", "/question", "/supervisors":
+        browser = await opened(portal, person, f"/registrations/{person.id}{step}")
+        assert "We approved your registration" in browser.text and "training" in browser.text
+
+
+async def test_an_approval_is_about_the_form_that_was_read(portal):
+    chief, earlier = await portal.person(ADMIN), await portal.person()
+    await portal.does(AccountDeactivated, account_id=earlier.id, ground="other", administrator=ADMINISTRATOR)
+    person = await portal.applicant(ADMIN)
+    browser = await opened(portal, chief, f"/admin/registrations/{person.id}")
+    await browser.press("Authorize as program manager")
+    await portal.does(
+        RegistrationInformationSupplied, registration_id=person.id, applicant=person.form | {"npi": earlier.form["npi"]}
+    )
+    await browser.press("Approve", CHECKED)
+    assert earlier.name in browser.text and "just changed" in browser.text
+    await browser.press("Approve", CHECKED | {"The numbers of the closed account belong to this person": True})
+    assert "Open the account" in browser.text
+
+
+async def test_a_rejected_registration_is_still_found(portal):
+    chief, person = await portal.person(ADMIN), await portal.applicant()
+    browser = await opened(portal, chief, f"/admin/registrations/{person.id}")
+    await browser.press("Reject registration")
+    assert browser.error_at("Reason")
+    await browser.press("Reject registration", {"Reason": "Not licensed here."})
+    assert "Not licensed here." in (await portal.mail(person.email, "rejected")).text
+    await browser.open("/admin/registrations?state=rejected")
+    await browser.follow(person.name)
+    assert f"by {chief.email}" in browser.text
+
+
+async def test_the_sites_own_form_and_fax_number_replace_the_sample(tmp_path):
+    async with portal_in(
+        tmp_path, contact_fax="860-555-0199", identity_form_url="https://portal.example.org/own.pdf"
+    ) as portal:
+        person = await portal.applicant()
+        browser = await opened(portal, person, f"/registrations/{person.id}/documents")
+        assert "860-555-0199" in browser.text
+        await browser.follow("Print the identity form")
+        assert browser.path == "/own.pdf"
+
+
+async def test_the_first_administrator_is_approved_by_a_command(portal, monkeypatch, capsys):
+    monkeypatch.setattr(command, "Publisher", lambda *_, **__: nullcontext(portal.site.publisher))
+    monkeypatch.setenv("PMP_AMQP_URL", "amqp://pmp:unused@localhost/")
+    chief, doctor = await portal.applicant(ADMIN), await portal.applicant()
+    with pytest.raises(Permanent, match="role"):
+        await command.approve(doctor.email, why="First administrator")
+    assert await command.approve(chief.email.upper(), why="First administrator") == 0
+    assert (await opened(portal, chief, "/admin/registrations")).status == 200
