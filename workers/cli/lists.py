@@ -13,7 +13,8 @@ from handlers.lists.owners import READERS
 from handlers.lists.reading import readable
 from handlers.registry import handlers
 from messages.dispensation import DispensationListRequested
-from messages.list import LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
+from messages.list import PUBLIC_LISTS, LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
+from messages.lists.today import TodayRow
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
 from workers.cli.files import APP_ID
 from workers.cli.output import hint, moment, print_json, print_list, print_table
@@ -37,6 +38,8 @@ async def lists(
     address: Annotated[str, Parameter(help="The e-mail address of someone who reads without an account.")] = "",
     on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, if a delegate reads.")] = "",
     only: Annotated[str, Parameter(help="Only the row with this id.")] = "",
+    state: Annotated[str, Parameter(help="Only rows in this state, if the list has states.")] = "",
+    search: Annotated[str, Parameter(help="A name, address or number, if the list can be searched.")] = "",
     after: Annotated[str, Parameter(help="The next page. The page before says which value to use.")] = "",
     json: AsJson = False,
 ) -> int:
@@ -50,13 +53,16 @@ async def lists(
     people = [account, applicant, administrator, staff, address]
     if sum(map(bool, people)) > 1:
         raise WrongUse("Give one of --as, --applicant, --administrator, --staff and --address.")
+    if (state or search) and not any(people) and name not in PUBLIC_LISTS:
+        raise WrongUse("--state and --search need a person who reads, such as --administrator.")
     async with Publisher(broker_url(site_settings()), app_id=APP_ID) as publisher:
         try:
-            if any(people):
+            if any(people) or name in PUBLIC_LISTS:
                 page = await ask_privately(
                     publisher, ListRequested, ListPage, list=name, reader=account or None, applicant=applicant or None,
                     administrator=administrator or None, on_behalf_of=on_behalf_of or None, only=only or None,
-                    after=after or None, staff=staff or None, address=address or None,
+                    after=after or None, staff=staff or None, address=address or None, state=state or None,
+                    search=search or None,
                 )  # fmt: skip
             else:
                 page = await _own_page(publisher, name, only=only, after=after)
@@ -130,6 +136,8 @@ def _cell(value: object) -> object:
             cell = "; ".join(str(text) for one in value if (text := _cell(one)))
         case ListedStep():
             cell = f"{value.act}: {value.text}" if value.text else value.act
+        case TodayRow():
+            cell = f"{value.name or value.reference}: {value.text}" if value.reference else value.text
         case bool():
             cell = "yes" if value else None
         case BaseModel():  # only --json has it
