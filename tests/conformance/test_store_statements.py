@@ -13,8 +13,8 @@ from store.statements import Statement, statements
 from tests.helpers.databases import sqlite_store
 
 _SAMPLES: dict[str, object] = {"text": "[]", "jsonb": "[]", "int8": 1, "int4": 1, "bytea": b"x"}
-_OBJECTS = frozenset({"answers", "days", "months"})
-"""Parameters that are a JSON object, where others are a list."""
+_NAMED = dict.fromkeys(("answers", "days", "months"), "{}") | {f"word_{place}": "[a]" for place in range(1, 5)}
+"""Parameters that are a JSON object or a regular expression, where others are a list."""
 
 
 def test_both_engines_have_the_same_statements() -> None:
@@ -77,7 +77,7 @@ async def _runs(connection: asyncpg.Connection, statement: Statement) -> None:
         types = [parameter.name for parameter in prepared.get_parameters()]
         assert set(types) <= _SAMPLES.keys(), (statement.name, types)
         named = zip(statement.parameters, types, strict=True)
-        await prepared.fetch(*("{}" if name in _OBJECTS else _SAMPLES[each] for name, each in named))
+        await prepared.fetch(*(_NAMED.get(name, _SAMPLES[each]) for name, each in named))
         if statement.table is not None and statement.parameters:
             staging = f"CREATE TEMPORARY TABLE staging ON COMMIT DROP AS SELECT * FROM {statement.table} WITH NO DATA"
             await connection.execute(staging)
