@@ -4,6 +4,7 @@ import secrets
 from datetime import date, timedelta
 
 from messages.dispensation import DispensationRecordSubmitted
+from messages.dispenser import DispenserRegistered
 from tests.helpers.records import record
 from tests.portal.people import made_up
 
@@ -22,10 +23,16 @@ async def fills(site, doctor, first_name, last_name, days_ago=(5,), *, patient=N
         "last_name": doctor.form["last_name"].upper(),
         "first_name": "ROBIN",
     }
+    pharmacy = {"dea": made_up().form["dea_number"]}
+    await site.does(
+        DispenserRegistered, **pharmacy, name="Elm Street Pharmacy", dispenser_kind="pharmacy",
+        submitters=[site.site.publisher.user], contact_email="elm@example.org",
+    )  # fmt: skip
     for days in days_ago:
         body = record(
             str(secrets.randbelow(10**9)), filled_on=site.today - timedelta(days=days), patient=facts | (patient or {}),
-            prescriber=prescriber, **{"product_id": "00406051201"} | fields,
+            prescriber=prescriber,
+            dispenser=pharmacy, **{"product_id": "00406051201"} | fields,
         )  # fmt: skip
         await site.does(DispensationRecordSubmitted, **body)
 
