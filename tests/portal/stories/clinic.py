@@ -1,7 +1,7 @@
 """Stories of a doctor and her delegate."""
 
 import asyncio
-from datetime import timedelta
+from datetime import date, timedelta
 
 from playwright.async_api import expect
 
@@ -21,8 +21,10 @@ async def signed_in_at(site, link, person):
 
 async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(site):
     doctor, last_name = await site.person(), new_last_name()
-    await fills(site, doctor, "Maria", last_name, (93, 63, 33, 3))
-    await fills(site, doctor, "Marie", last_name, product_id="00228207810")
+    born_on = date(1958, 7, 21)  # no other story has it, so nobody else is similar
+    born = {"date_of_birth": born_on.isoformat()}
+    await fills(site, doctor, "Maria", last_name, (93, 63, 33, 3), patient=born)
+    await fills(site, doctor, "Marie", last_name, patient=born, product_id="00228207810")
     async with asyncio.timeout(90):
         while not (await site.does(ListRequested, list="reviews_due", reader=doctor.id)).result["items"]:
             await asyncio.sleep(0.1)
@@ -32,7 +34,7 @@ async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(si
     await check(page)
     await press(page, "Open the report")
     await expect(page.get_by_role("heading", level=1)).to_contain_text(f"Maria {last_name}")
-    await expect(page.get_by_text("Could be the same patient")).to_be_visible()
+    await expect(page.get_by_text("Could be the same patient: Marie")).to_be_visible()
     assert last_name not in page.url + await page.title() + str(await page.context.cookies())
     await check(page)
     await press(page, "Reviews due")
@@ -40,7 +42,7 @@ async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(si
 
     await press(page, "Search")
     await check(page)
-    await fill(page, asking("Mari", last_name))
+    await fill(page, asking("Mari", last_name) | {"Date of birth": born_on})
     await press(page, "Search")
     await expect(page.get_by_role("checkbox")).to_have_count(2)
     await expect(page.locator("main")).not_to_contain_text("mg")
@@ -54,7 +56,7 @@ async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(si
 
 async def test_a_delegate_searches_until_his_supervisor_removes_him(site):
     doctor, last_name = await site.person(), new_last_name()
-    await fills(site, doctor, "Maria", last_name)
+    await fills(site, doctor, "Theodora", last_name)
     delegate = await site.applicant(DELEGATE, supervisor=doctor)
     hers = await signed_in_at(site, await site.link(doctor.email, "supervisor_asked"), doctor)
     await check(hers)
@@ -66,11 +68,11 @@ async def test_a_delegate_searches_until_his_supervisor_removes_him(site):
 
     his = await site.browser(delegate)
     await his.goto("/")
-    await fill(his, asking("Maria", last_name))
+    await fill(his, asking("Theodora", last_name))
     await press(his, "Search")
     await expect(his.get_by_text(f"on behalf of {doctor.name}")).to_be_visible()
     await press(his, "New search")
-    await fill(his, asking("Maria", last_name))
+    await fill(his, asking("Theodora", last_name))
 
     await press(hers, f"Remove {delegate.name}")
     await press(hers, "Remove the delegate")
