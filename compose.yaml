@@ -1,6 +1,7 @@
 # RabbitMQ, PostgreSQL and PMP Workers on one machine: for a trial. Set three values first, in the file .env or in the shell:
 #     PASSWORD=$(openssl rand -hex 16)  SEALING_KEY=$(openssl rand -base64 32)  AUDIT_KEY=$(openssl rand -hex 16)
 # Then: docker compose up. The messages stay in the volumes. E-mails are files in the volume `data`.
+# The portal is at http://127.0.0.1:8480. In this trial it shares the workers' broker user and sealing key; on a server it must not.
 services:
   rabbitmq:
     image: docker.io/library/rabbitmq:4-management
@@ -36,6 +37,7 @@ services:
       PMP_ADMINISTRATORS: '["administrator@example.org"]'
       PMP_SEALING_KEYS: '{"k1": "${SEALING_KEY:?}"}'
       PMP_AUDIT_KEY: ${AUDIT_KEY:?}
+      PMP_PORTAL_URL: http://127.0.0.1:8480
 
   pmp:
     <<: *pmp
@@ -45,4 +47,20 @@ services:
     stop_grace_period: 60s
     volumes: ["data:/data"]
 
-volumes: { rabbitmq: {}, postgres: {}, data: {} }
+  portal:
+    <<: *pmp
+    command: [portal]
+    depends_on: { topology: { condition: service_completed_successfully } }
+    restart: unless-stopped
+    hostname: portal
+    ports: ["127.0.0.1:8480:8480"]
+    volumes: ["documents:/data"]
+    environment:
+      PMP_AMQP_URL: amqp://pmp:${PASSWORD:?}@rabbitmq/pmp
+      PMP_UNVERIFIED_HOSTS: '["rabbitmq", "portal"]'
+      PMP_SEALING_KEYS: '{"k1": "${SEALING_KEY:?}"}'
+      PMP_PORTAL_URL: http://127.0.0.1:8480
+      PMP_PORTAL_LISTEN: portal:8480
+      PMP_PORTAL_DOCUMENTS: /data/documents
+
+volumes: { rabbitmq: {}, postgres: {}, data: {}, documents: {} }

@@ -90,12 +90,13 @@ def refuse_open_portal(settings: Settings) -> None:
         raise Misconfigured("There is no portal, because PMP_PORTAL_LISTEN is empty.")
     url = urlsplit(settings.portal_url)
     listens_elsewhere, is_elsewhere = not is_loopback(settings.portal_listen), not is_loopback(url.netloc)
+    needs_tls = listens_elsewhere and settings.portal_listen.rpartition(":")[0] not in settings.unverified_hosts
     faults = [
         ("portal_url" not in settings.model_fields_set, "Set PMP_PORTAL_URL to its address in browsers."),
         (url.path.strip("/") != "", "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."),
-        (listens_elsewhere and settings.portal_certificate is None, "Set PMP_PORTAL_CERTIFICATE, or let the portal listen on "
+        (needs_tls and settings.portal_certificate is None, "Set PMP_PORTAL_CERTIFICATE, or let the portal listen on "
          "127.0.0.1 behind a proxy that encrypts."),
-        ((listens_elsewhere or is_elsewhere) and url.scheme != "https", "PMP_PORTAL_URL must begin with https://."),
+        ((needs_tls or is_elsewhere) and url.scheme != "https", "PMP_PORTAL_URL must begin with https://."),
         ((listens_elsewhere or is_elsewhere) and not settings.programme.second_factor_required, "Other machines can reach it, "
          "so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."),
     ]  # fmt: skip

@@ -3,20 +3,32 @@
 from __future__ import annotations
 
 import logging
+from typing import Annotated
+
+from cyclopts import Parameter
 
 from workers.cli.app import broker_url, own_settings
-from workers.cli.output import hint
+from workers.cli.output import hint, print_json
 from workers.local.site_file import running_site
+from workers.portal.routing import sent_kinds
 from workers.portal_role import run_portal
 from workers.runtime.process import run as run_to_end
 from workers.runtime.process import tune_interpreter
 
 
-def portal() -> None:
+def portal(
+    *,
+    kinds: Annotated[
+        bool, Parameter(negative="", help="Only print the kinds that its pages send, for PMP_PUBLISHERS.")
+    ] = False,
+) -> None:
     """Serve the portal on PMP_PORTAL_LISTEN. SIGTERM stops it.
 
     It needs a broker user, the public sealing key and a folder for documents, but no database.
     """
+    if kinds:
+        print_json(list(sent_kinds()))
+        return
     settings = running_site(own_settings(level=logging.INFO), is_portal=True)
     broker_url(settings)
 

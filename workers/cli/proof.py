@@ -33,6 +33,9 @@ _DEAD_LETTERS_MOVE_SECONDS = 15.0
 _POSTGRES = """PostgreSQL has its own tools, and they copy while everything runs:
   pg_dump --format=custom --file FILE postgresql://USER@HOST/DATABASE
 For large databases use pgBackRest. It can also restore any moment."""
+_DOCUMENTS = (
+    "Applicants' documents are not in the database. If you run the portal, copy its folder next (PMP_PORTAL_DOCUMENTS)."
+)
 
 
 async def prove(*, json: AsJson = False) -> int:
@@ -97,12 +100,14 @@ async def backup(file: Annotated[Path, Parameter(help="A new file. It contains p
 
     The database may be from any release, so you can copy it before `pmp migrate`.
     For PostgreSQL, this names the command to use instead.
+    The portal's documents (PMP_PORTAL_DOCUMENTS) are not in the database, and need their own backup.
     """
     settings = site_settings()
     if is_postgres(settings.store.get_secret_value()):
-        raise WrongUse(_POSTGRES)
+        raise WrongUse(f"{_POSTGRES}\n{_DOCUMENTS}")
     async with store_of_any_age(settings) as store:
         assert isinstance(store, SqliteStore)
         with progress_bar("Copying the database"):
             await store.backup(file)
     say(f"Copied to {file} ({file.stat().st_size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
+    say(_DOCUMENTS)

@@ -12,8 +12,10 @@ import yaml
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from handlers.secrets import new_private_key
+from handlers.secrets import SealingKey, new_private_key
+from messages.errors import Misconfigured
 from tests.helpers.site import SEALING_KEY
+from workers.portal_role import portal_settings, refuse_open_portal
 from workers.settings import load_settings
 from workers.settings.descriptions import described
 from workers.settings.sources import strange
@@ -29,13 +31,41 @@ def _only_these_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
         monkeypatch.delenv(name)
 
 
-def test_compose_sets_only_real_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("service", ["pmp", "portal"])
+def test_compose_sets_only_real_settings(monkeypatch: pytest.MonkeyPatch, service: str) -> None:
     """The values are accepted, too."""
     secrets = {"PASSWORD": "made-up", "SEALING_KEY": SEALING_KEY, "AUDIT_KEY": new_private_key().hex()}
     services = yaml.safe_load((ROOT / "compose.yaml").read_text())["services"]
-    for name, value in services["pmp"]["environment"].items():
+    for name, value in services[service]["environment"].items():
         monkeypatch.setenv(name, re.sub(r"\$\{(\w+):\?\}", lambda match: secrets[match[1]], value))
     assert strange(one.name for one in described(load_settings())) == []
+    if service == "portal":
+        refuse_open_portal(load_settings())
+
+
+def test_the_portal_starts_with_its_example_settings_and_the_public_key_alone(monkeypatch):
+    monkeypatch.setenv("PMP_SETTINGS_FILE", str(ROOT / "deploy" / "portal.toml"))
+    with pytest.raises(Misconfigured, match="PMP_PORTAL_SEALING_KEY"):
+        portal_settings(load_settings())
+    settings = load_settings(portal_sealing_key=f"k1 {'A' * 43}=")
+    refuse_open_portal(settings)
+    assert portal_settings(settings).sealing_key == SealingKey("k1", bytes(32))
+
+
+@pytest.mark.parametrize(
+    ("changed", "named"),
+    [
+        ({"portal_listen": ""}, "PMP_PORTAL_LISTEN"),
+        ({"portal_listen": "0.0.0.0:443"}, "PMP_PORTAL_CERTIFICATE"),
+        ({"portal_url": "http://pmp.example.org"}, "https://"),
+        ({"portal_url": "https://example.org/pmp"}, "no path"),
+        ({"programme": {"second_factor_required": False}}, "SECOND_FACTOR_REQUIRED"),
+    ],
+)
+def test_other_machines_reach_the_portal_only_with_tls_and_a_second_factor(monkeypatch, changed, named):
+    monkeypatch.setenv("PMP_SETTINGS_FILE", str(ROOT / "deploy" / "portal.toml"))
+    with pytest.raises(Misconfigured, match=named):
+        refuse_open_portal(load_settings(**changed))
 
 
 def test_the_example_settings_are_accepted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
