@@ -23,6 +23,7 @@ from bench.growth import growth
 from bench.histories import histories
 from bench.load import FILE_QUEUE, RECORD_QUEUE
 from bench.mails import mails
+from bench.portal import portal
 from bench.stage import Stage
 from bench.throttled import throttled
 from workers.broker.declare import declare
@@ -36,6 +37,7 @@ FIGURES: Mapping[str, Figure] = {
     "files": figures.files,
     "latency": figures.latency,
     "histories": histories,
+    "portal": portal,
     "mails": mails,
     "throttled": throttled,
     "entrance": entrance,

@@ -48,15 +48,15 @@ async def entrance(stage: Stage, size: Size) -> list[Row]:
     """Measure the time from each request to its answer. Count what was lost or stored twice."""
     users = [f"pharmacy-{no}" for no in range(CLIENTS)]
     await _add_users(stage, users)
-    store, port, sent = await stage.fresh_store(), _free_port(), _Sent()
+    store, port, sent = await stage.fresh_store(), free_port(), _Sent()
     settings = {
         "PMP_PUBLISHERS": json.dumps({user: [RECORD_KIND] for user in users}), "PMP_SPEAKS_FOR": "{}",
-        "PMP_ENTRANCE_LISTEN": f"127.0.0.1:{port}", "PMP_CONSOLE_LISTEN": f"127.0.0.1:{_free_port()}",
+        "PMP_ENTRANCE_LISTEN": f"127.0.0.1:{port}", "PMP_CONSOLE_LISTEN": f"127.0.0.1:{free_port()}",
     }  # fmt: skip
     worker = stage.process("bench.worker", store, "worker", "relay", **settings)
     with worker as process, stage.process("bench.worker", store, "web", **settings) as web:
         await stage.consumed(RECORD_QUEUE, process)
-        while not _is_open(port):
+        while not is_open(port):
             if web.poll() is not None:
                 raise Misconfigured("The entrance has ended.")
             await asyncio.sleep(0.1)
@@ -117,11 +117,11 @@ def _compared(store: Path, keys: list[str]) -> tuple[int, int]:
     return len(set(keys) - known), max(stored, revisions or 0) - len(known)
 
 
-def _free_port() -> int:
+def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as opened:
         return int(opened.getsockname()[1])
 
 
-def _is_open(port: int) -> bool:
+def is_open(port: int) -> bool:
     with socket.socket() as tried:
         return tried.connect_ex(("127.0.0.1", port)) == 0

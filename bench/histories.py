@@ -32,7 +32,7 @@ from workers.scheduling.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 _PEOPLE: Final = 10_000
-_DOCTORS: Final = 400
+DOCTORS: Final = 400
 """One user may make 30 searches in ten minutes."""
 _ASKED_A_SECOND, _AT_ONCE = 20, 8
 _FILE_RECORDS, _FILES_A_SECOND = 500, 2
@@ -118,7 +118,7 @@ class Site:
         patient = Criteria(
             last_name=who.last_name, first_name=who.first_name, date_of_birth=date.fromisoformat(who.born_on)
         )
-        answer = await HistoryClient(portal, f"D{number % _DOCTORS}").request(patient)
+        answer = await HistoryClient(portal, f"D{number % DOCTORS}").request(patient)
         assert answer.report is not None, answer.outcome
         assert len(answer.report.fills) >= 30
         return (time.monotonic() - began) * 1000
@@ -131,7 +131,7 @@ async def new_site(stage: Stage, where: str) -> AsyncIterator[Site]:
         await store.migrate()
         await use_patient_secret(store)
         await state.add_drugs(store, now())
-        for number in range(_DOCTORS):
+        for number in range(DOCTORS):
             await open_account(store, f"D{number}", dea=dea_number(number))
         site = Site(stage, where, store)
         await site.project()
