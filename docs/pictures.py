@@ -1,4 +1,4 @@
-"""Take the pictures of the console in the runbook: ``python -m docs.pictures``. They show a made-up site at 3 a.m."""
+"""Take the pictures of the console, on a made-up site at 3 a.m., and of the portal: ``python -m docs.pictures``."""
 
 from __future__ import annotations
 
@@ -6,14 +6,18 @@ import asyncio
 import tempfile
 from collections import Counter
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Final
 
 from tests.helpers.console import browser, served_console, signed_in
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.site_at_night import at_night
+from tests.portal.chromium import fill, press
+from tests.portal.served import served_site
 from workers.consuming.rehearsal import Rehearsal
+from workers.local import sample_site
+from workers.local.example_drugs import start_with_examples
 
 FOLDER: Final = Path(__file__).with_name("pictures")
 NOW: Final = datetime(2026, 12, 17, 8, 12, 5, tzinfo=UTC)
@@ -44,5 +48,26 @@ async def take() -> None:
             await page.screenshot(path=FOLDER / "outgoing.png")
 
 
+async def take_portal() -> None:
+    """Take the picture in the README: the report that the sample prescriber of a new private site gets."""
+    with tempfile.TemporaryDirectory() as folder:
+        async with served_site(Path(folder), is_in_process=True) as site:
+            programme, logins = site.processor.programme, Path(folder) / "logins"
+            await start_with_examples(site.store, programme.policy.ndc_digits, site.clock())
+            await sample_site.add_sample_users(site.store, programme, site.clock(), logins)
+            await sample_site.send_sample_fills(site.site.publisher, (site.site.publisher.user,), site.today)
+            await site.catch_up()
+            password = (await sample_site.sample_logins(site.store, logins))["prescriber"]
+            page = await site.browser(viewport={"width": 1100, "height": 860})
+            await page.goto("/")
+            await fill(page, {"E-mail address": sample_site.address_of("prescriber"), "Password": password})
+            await press(page, "Sign in")
+            await fill(page, {"First name": "Casey", "Last name": "Juniper", "Date of birth": date(1975, 4, 28)})
+            await fill(page, {"This is a current patient": True})
+            await press(page, "Search")
+            await page.screenshot(path=FOLDER / "portal.png")
+
+
 if __name__ == "__main__":
     asyncio.run(take())
+    asyncio.run(take_portal())

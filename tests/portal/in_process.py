@@ -140,6 +140,7 @@ async def portal_in(folder, **changed):
     )
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(sqlite_store(folder / "pmp.db"))
+        await factory.use_patient_secret(store)
         processor = Processor(store, programme, clock, stack.enter_context(ThreadPoolExecutor(1)), Limits())
         site = Site(portal_settings(settings), DirectPublisher("portal", processor, counted), clock)
         mail_sender = MailSender(

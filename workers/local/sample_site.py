@@ -102,7 +102,7 @@ async def sample_logins(store: Store, file: Path) -> Mapping[str, str]:
     return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _id("admin"))) else {}
 
 
-async def send_sample_fills(amqp_url: str, submitters: tuple[str, ...], today: date) -> None:
+async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], today: date) -> None:
     """Register the pharmacy and send its fills, as a gateway does.
 
     Raises:
@@ -125,10 +125,9 @@ async def send_sample_fills(amqp_url: str, submitters: tuple[str, ...], today: d
         dea=_PHARMACY.dea, name="Main Street Pharmacy", dispenser_kind="pharmacy", submitters=submitters,
         contact_email=address_of("pharmacist"),
     )  # fmt: skip
-    async with Publisher(amqp_url, app_id=_BY) as publisher:
-        for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=records)):
-            if (answer := await publisher.ask(message)).status != "accepted":
-                raise Misconfigured(f"{message.kind} was not accepted ({answer.code}).")
+    for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=records)):
+        if (answer := await publisher.ask(message)).status != "accepted":
+            raise Misconfigured(f"{message.kind} was not accepted ({answer.code}).")
 
 
 async def _open_account(

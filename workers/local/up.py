@@ -22,6 +22,7 @@ from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.queue_depths import depths
 from workers.broker.topology import plan
+from workers.client import Publisher
 from workers.local.example_drugs import has_only_examples, start_with_examples
 from workers.local.keys import KEY_ID, SEALING_KEY, make_key, make_keys_of_store, read_sealing_key, with_keys_of_store
 from workers.local.portal_user import PORTAL_USER, add_portal_user, with_portal_user
@@ -105,8 +106,10 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
         if needs_fills:
             url = site.amqp_url.get_secret_value()
             try:
-                senders = (urlsplit(url).username or "guest", PORTAL_USER)
-                await send_sample_fills(url, senders, site.programme.local_date(factory.now()))
+                async with Publisher(url, app_id="pmp up") as gateway:
+                    await send_sample_fills(
+                        gateway, (gateway.user, PORTAL_USER), site.programme.local_date(factory.now())
+                    )
             except PmpError as error:
                 say(f"warning: The site has no sample fills. {error}")
         if site.portal_listen:

@@ -16,7 +16,7 @@ from starlette.responses import Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
-from messages.errors import Invalid, Misconfigured, Transient
+from messages.errors import Invalid, Malformed, Misconfigured, NotAuthorised, Transient
 from workers.history_page import embedded
 from workers.portal import wording
 from workers.portal.acting import NotAllowed
@@ -72,8 +72,10 @@ async def _answer(site: Site, limit: RateLimit, page: Page, request: Request) ->
     except Refused as refused:
         status = 403 if refused.answer.status == "refused" else 503
         response = _problem(visit, status, ("This is not possible", wording.refusal(refused.answer)))
-    except (Transient, Misconfigured) as error:
-        log.warning("workers_not_reached", error=type(error).__name__)
+    except Malformed:  # larger than the workers or RabbitMQ accept
+        response = _problem(visit, 413)
+    except (Transient, Misconfigured, NotAuthorised) as error:
+        log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
         response = _problem(visit, 503, ("Your form was not sent", wording.AWAY) if visit.posted.texts else None)
     except Exception as error:  # noqa: BLE001 - the user gets a page, and the log gets no values
         log.error("request_failed", error=type(error).__name__, where=places(error))
@@ -86,7 +88,7 @@ async def _run(visit: Visit, page: Page, limit: RateLimit) -> Response:
     is_post = visit.request.method == "POST"
     try:
         await visit.check_session()
-    except (Transient, Misconfigured):
+    except (Transient, Misconfigured, NotAuthorised):
         if is_post:
             await _read_form(visit, 0)
         raise

@@ -36,6 +36,12 @@ async def test_a_user_is_warned_before_the_session_ends(site):
         await page.get_by_role("button", name="Stay signed in").click()
     assert await (await stayed.value).json() > 14 * 60
     await check(page)
+    await page.clock.fast_forward("10:00")
+    await (await page.context.new_page()).goto("/sign-out")
+    await page.clock.fast_forward("04:00")
+    await expect(page.get_by_role("dialog")).to_be_hidden()  # work in another tab counts
+    async with page.expect_request("**/sign-out"):
+        await page.clock.fast_forward("12:00")
 
 
 async def test_a_new_site_has_sample_users_and_a_portal_that_cannot_claim_a_login(site):

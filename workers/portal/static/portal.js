@@ -20,21 +20,20 @@ for (const button of document.querySelectorAll("[data-print]")) {
 const warning = document.getElementById("time-out");
 if (warning) {
   const WARNING_MS = 120_000;
-  // The time is compared with the clock, because timers stand still while a computer sleeps.
-  let endsAt = Date.now() + warning.dataset.seconds * 1000;
-  let isWarned = false;
+  // All tabs share the end. Otherwise each would reload at its own time, and so keep the session alive for the others.
+  const lastsFor = (seconds) => localStorage.setItem("pmp-ends-at", Date.now() + seconds * 1000);
+  let warnedOf = 0;
+  lastsFor(warning.dataset.seconds);
+  // The end is compared with the clock, because timers stand still while a computer sleeps.
   const timer = setInterval(() => {
+    const endsAt = Number(localStorage.getItem("pmp-ends-at"));
     if (Date.now() > endsAt + 2000) {
       clearInterval(timer);
       location.replace(location.pathname + location.search);
-    } else if (Date.now() > endsAt - WARNING_MS && !isWarned) {
-      isWarned = true;
+    } else if (Date.now() > endsAt - WARNING_MS && Math.abs(endsAt - warnedOf) > 5000) {
+      warnedOf = endsAt;
       warning.showModal();
     }
   }, 1000);
-  warning.addEventListener("close", async () => {
-    const leftMs = (await (await fetch("/stay")).json()) * 1000;
-    endsAt = Date.now() + leftMs;
-    isWarned = leftMs <= WARNING_MS;
-  });
+  warning.addEventListener("close", async () => lastsFor(await (await fetch("/stay")).json()));
 }
