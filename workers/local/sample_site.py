@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from handlers.context import Programme
+from handlers.policy import Policy
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Patient, Prescriber, Record
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured
@@ -100,6 +101,15 @@ async def add_sample_users(store: Store, programme: Programme, now: datetime, fi
 async def sample_logins(store: Store, file: Path) -> Mapping[str, str]:
     """Return the first password of each sample user by name, if this store has them."""
     return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _id("admin"))) else {}
+
+
+def open_to_any_pharmacy(policy: Policy) -> Policy:
+    """Return the policy that accepts unregistered pharmacies, as an empty register does, unless the site decides otherwise."""
+    if policy.unknown_dispenser_holds or "R21" in policy.check_severities:
+        return policy
+    return policy.model_copy(
+        update={"check_severities": {"R21": "off", "R21.numbers": "warning"} | policy.check_severities}
+    )
 
 
 async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], today: date) -> None:

@@ -35,6 +35,7 @@ from workers.local.sample_site import (
     add_sample_users,
     address_of,
     is_new,
+    open_to_any_pharmacy,
     sample_logins,
     send_sample_fills,
 )
@@ -78,6 +79,8 @@ async def up(settings: Settings, say: Say) -> None:
                 logins = dict(await sample_logins(store, LOCAL / LOGINS_FILE))
                 if await has_only_examples(store):
                     say("Drugs:        made-up examples. For real data, run `pmp drugs update` first.")
+            if logins:
+                site = site.model_copy(update={"programme": open_to_any_pharmacy(site.programme)})
             if site.portal_listen:
                 portal_login = await add_portal_user(site)
         with (
