@@ -10,10 +10,12 @@ from messages.delegate import DelegateLinked, DelegateUnlinked
 from messages.dispenser import DispenserRegistered
 from messages.history import HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseOpened
+from messages.session import SessionLinkOpened, SessionLinkRequested, session_hash
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, know_drugs
 from tests.portal.in_process import portal_in
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
+from workers.portal.cookies import SESSION, cookie_name
 
 MARIA = asking("Maria", "Quillfeather")
 
@@ -288,3 +290,14 @@ async def test_the_reports_styles_need_no_message(portal):
     styles = (await (await portal.browser()).client.get("/report.css")).text
     assert ".report h1{" in styles
     assert not re.search(r"[{}]\s*(h1|table|body|a)\{", styles)
+
+
+async def test_the_holder_of_a_link_has_a_to_do_page(portal, doctor):
+    await portal.does(SessionLinkRequested, address="elm@example.org")
+    path, _, token = (await portal.link("elm@example.org", "link")).partition("#")
+    secret = f"s{'a' * 64}"
+    await portal.does(SessionLinkOpened, link_id=path.rpartition("/")[2], token=token, session=session_hash(secret))
+    browser = await portal.browser()
+    browser.client.cookies.set(cookie_name(SESSION, portal.site.settings), secret, domain=browser.client.base_url.host)
+    await browser.open("/to-do")
+    assert (browser.title, "could not check" in browser.text) == ("To do", False)
