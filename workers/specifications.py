@@ -283,6 +283,9 @@ def _schemas(*, plain_secrets: bool) -> Document:
     ]
     _, found = models_json_schema([(model, "validation") for model in dict.fromkeys(models)], ref_template=_REFERENCE)
     schemas: dict[str, Any] = found["$defs"]
+    # These two are plain dictionaries in Python, because released clients index them.
+    schemas["Submission"]["properties"]["report"] = _reference("SubmissionReport")
+    schemas["OpenError"]["properties"]["faults"]["items"] = _reference("ReportedFault")
     for key, schema in schemas.items():
         if "__" in key:  # Two modules have a class of this name, and generators name their classes after the titles.
             schema["title"] = class_prefix(key.split("__")[-2]) + schema["title"]

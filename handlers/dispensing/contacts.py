@@ -96,7 +96,7 @@ def _as_submission(context: HandlerContext[DispensationZeroReported], known: Dis
         index=0, line=0, **numbers, dispenser=known.numbers[0], name=known.name, fields=(), faults=(), is_valid=True
     )
     return ReadSubmission(
-        report=FileReport(None, number, "zero_report", (counts,), faults=(), faults_total=0, zero_reports=1),
+        report=FileReport(None, None, "zero_report", (counts,), faults=(), faults_total=0, zero_reports=1),
         control_number=number,
         created_at=as_text(context.received_at),
         content_digest=number,

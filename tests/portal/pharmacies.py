@@ -8,6 +8,7 @@ from datetime import datetime
 from messages.dispenser import DispenserRegistered
 from tests.helpers.pharmacy_files import dispensing, file
 from tests.portal.people import made_up
+from workers.local.portal_user import PORTAL_USER
 
 
 @dataclass
@@ -27,7 +28,7 @@ class Pharmacy:
         return f"report-{transaction}.dat", file(transaction, *records, created_at=self.now, **numbers)
 
 
-async def pharmacy(site, submitters=("portal",), email=""):
+async def pharmacy(site, submitters=("portal", PORTAL_USER), email=""):
     person = made_up(email=email)
     one = Pharmacy(
         person.form["dea_number"],

@@ -87,11 +87,11 @@ class ServedSite:
         """Run a command beside `pmp up`. Return its exit code, output and errors."""
         return await run_pmp(words, os.environ | VARIABLES, cwd=self.folder)
 
-    async def another_portal(self):
+    async def another_portal(self, **changed):
         """Start `pmp portal` beside `pmp up`. Return the process and its address. Cookies hold for both ports."""
         address = free_address()
         log = self.folder / f"log-{address.partition(':')[2]}"
-        variables = os.environ | VARIABLES | {"PMP_PORTAL_LISTEN": address}
+        variables = os.environ | VARIABLES | {"PMP_PORTAL_LISTEN": address} | changed
         process = Forked("workers.cli:main", ["portal"], variables, stdout=log, stderr=log, cwd=self.folder)
         self.stack.callback(lambda: process.returncode is None and process.kill())
         await until(lambda: "Ready" in log.read_text() or process.returncode is not None, "the portal is ready")

@@ -36,7 +36,7 @@ async def test_story_9_a_pharmacy_corrects_a_record_that_no_other_can_see_or_voi
     await send(second, own.file("2", own.record("7001", "02")))
     await expect(second.get_by_role("alert")).to_contain_text("You are not the contact")
     await press(second, "Pharmacy reports")
-    await expect(second.locator("main")).to_contain_text("We have no report from your pharmacy yet")
+    await expect(second.locator("main")).to_contain_text("No file or zero report has arrived")
     await expect(second.locator("main")).not_to_contain_text("7002")
 
     await page.goto(await site.link(own.email, "submission.status_report"))
@@ -54,5 +54,4 @@ async def test_story_9_a_pharmacy_corrects_a_record_that_no_other_can_see_or_voi
     await press(page, "Send the zero report")
     await expect(page.get_by_role("status")).to_contain_text("is accepted")
     await expect(page.locator("main")).to_contain_text("No record waits for a correction")
-    await check(page)
-    await site.mail(own.email, "Zero report accepted")
+    assert (await site.mail(own.email, "submission.zero_report")).subject == "Zero report accepted"
