@@ -213,6 +213,7 @@ class ConductCase(Shown):
     """A misconduct case with its steps (rules 25, 64). ``next_acts`` are the steps that it allows now.
 
     ``account_email`` is the address that the reporter gave. ``account_name`` is there if the case is about an existing account.
+    ``is_automatic`` tells that the workers opened it, for example after repeated refusals (rule 116).
     """
 
     case_id: str
@@ -229,6 +230,7 @@ class ConductCase(Shown):
     account_email: str | None = None
     account_name: str | None = None
     outcome: str | None = None
+    is_automatic: bool = False
 
 
 class ListedDocument(Shown):

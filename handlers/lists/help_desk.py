@@ -93,5 +93,6 @@ async def _case(context: AnyContext, row: Row) -> ConductCase:
         ConductCase,
         row,
         steps=[shown(ListedStep, one, category=None) for one in steps],
+        is_automatic=row["occasion"] is not None,
         next_acts=[act for act, to in NEXT_OF_CASE[row["state"]].items() if not isinstance(to, Refuse)],
     )

@@ -41,7 +41,7 @@ SELECT what, due_at FROM ticket_targets WHERE ticket_no = :no AND ended_at IS NU
 -- Rules 25 and 64: Misconduct cases without an outcome, the oldest first.
 SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, state, account_id, account_email,
     (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
-    reporter_name, reporter_email, text, reported_at, outcome
+    reporter_name, reporter_email, text, reported_at, outcome, occasion
 FROM conduct_cases WHERE state <> 'closed' AND CAST(:state AS TEXT) IN ('', state) AND reported_at || ' ' || reference > :after
 ORDER BY mark LIMIT :most
 
@@ -49,7 +49,7 @@ ORDER BY mark LIMIT :most
 -- Misconduct cases with an outcome, the latest first.
 SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, state, account_id, account_email,
     (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
-    reporter_name, reporter_email, text, reported_at, outcome
+    reporter_name, reporter_email, text, reported_at, outcome, occasion
 FROM conduct_cases WHERE state = 'closed' AND reported_at || ' ' || reference < coalesce(nullif(CAST(:after AS TEXT), ''), '9999')
 ORDER BY mark DESC LIMIT :most
 
@@ -57,7 +57,7 @@ ORDER BY mark DESC LIMIT :most
 -- A misconduct case in any state.
 SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, state, account_id, account_email,
     (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
-    reporter_name, reporter_email, text, reported_at, outcome
+    reporter_name, reporter_email, text, reported_at, outcome, occasion
 FROM conduct_cases WHERE reference = :only AND reference <> '' AND CAST(:state AS TEXT) IN ('', state)
 
 -- name: case_steps

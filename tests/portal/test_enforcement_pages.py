@@ -51,6 +51,16 @@ async def test_a_case_is_opened_once_and_closed_after_a_confirmation(portal):
         assert (await doctor.open(path)).status == 403
 
 
+async def test_repeated_requests_without_a_case_reach_the_administrators(portal):
+    person = await portal.person(OFFICER)
+    officer = await (await portal.browser(person)).open("/search")
+    for _ in range(3):
+        answers = {"Case number": "26-1", "First name": "Alex", "Last name": "Example", "Date of birth": BORN}
+        assert (await officer.press("Send the request", answers)).error_at("Case number")
+    admin = await (await (await portal.browser(await portal.person(ADMIN))).open("/admin/conduct")).follow("C2")
+    assert f"About {person.name} Reported by The system" in admin.text
+
+
 async def test_the_first_decision_on_a_request_stands(portal):
     officer, admin = await portal.person(OFFICER), await portal.person(ADMIN)
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")

@@ -35,13 +35,13 @@ async def test_staff_take_every_step_and_the_requester_reads_only_what_is_meant_
     user = await with_ticket(portal)
     staff = await (await portal.browser(await portal.person(ADMIN))).open("/admin/tickets?state=urgent")
     await staff.follow(MARKUP)
-    await staff.press("Save category", {"New category": "High", "Why does it change?": "Internal"})
-    assert (staff.error_at("New category"), staff.value("Why does it change?")) == (
-        "The ticket is in that category already.",
+    await staff.press("Save priority", {"New priority": "High", "Why does it change?": "Internal"})
+    assert (staff.error_at("New priority"), staff.value("Why does it change?")) == (
+        "The ticket has this priority already.",
         "Internal",
     )
     for button, answers in {
-        "Save category": {"New category": "Low"},
+        "Save priority": {"New priority": "Low"},
         "Assign ticket": {"Who works on it?": "internal@example.org"},
         "Escalate ticket": {"Who takes it over?": "The state", "Why is it escalated?": "Internal"},
         "Send answer": {"Your answer": f"Try again. {MARKUP}"},

@@ -93,7 +93,7 @@ async def test_a_case_is_read_after_its_outcome_but_never_by_its_subject(office)
         ConductOutcomeRecorded(case_id="1", actor=ADMINISTRATOR, outcome="unfounded"),
     )
     (unknown,) = (await read(office, "conduct_cases", administrator=ADMINISTRATOR)).items
-    assert (unknown.account_id, unknown.account_email) == (None, "nobody@example.org")
+    assert (unknown.account_id, unknown.account_email, unknown.is_automatic) == (None, "nobody@example.org", False)
     (closed,) = (await read(office, "conduct_cases", administrator=ADMINISTRATOR, state="closed")).items
     assert (closed.account_id, closed.outcome, closed.next_acts) == ("AL", "unfounded", ("noted",))
     assert (await read(office, "conduct_cases", administrator=ADMINISTRATOR, only=closed.reference)).items == (closed,)

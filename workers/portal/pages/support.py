@@ -27,6 +27,7 @@ from workers.portal.visit import Visit
 _QUEUES: Final = {"open": "Open", "urgent": "Critical and high", "resolved": "Resolved", "closed": "Closed"}
 _TARGETS: Final = {"vendor": "The system's vendor", "state_bureau": "The state's IT bureau"}
 _PUBLIC, _INTERNAL = "The requester will read this.", "Only staff can read this."
+_SAME: Final = {"same_category": "The ticket has this priority already."}
 _STEPS: Final = {
     "answered": Step(
         TicketAnswered,
@@ -54,13 +55,13 @@ _STEPS: Final = {
     ),
     "recategorised": Step(
         TicketRecategorised,
-        "Change the category",
+        "Change the priority",
         (
-            Choice("category", "New category", options=CATEGORIES, hints=CATEGORY_HINTS),
+            Choice("category", "New priority", options=CATEGORIES, hints=CATEGORY_HINTS, errors=_SAME),
             Text("reason", "Why does it change?", rows=3, hint=_INTERNAL),
         ),
-        button="Save category",
-        notice="The category is changed. Its deadlines begin now.",
+        button="Save priority",
+        notice="The priority is changed. Its deadlines begin now.",
     ),
     "assigned": Step(
         TicketAssigned,

@@ -16,8 +16,8 @@ from workers.portal.visit import Visit, result_of
 
 CATEGORIES: Final = {"critical": "Critical", "high": "High", "medium": "Medium", "low": "Low"}
 CATEGORY_HINTS: Final = {
-    "critical": "No useful work is possible, or data is lost or damaged.",
-    "high": "A major function does not work.",
+    "critical": "The whole system cannot be used, or data is lost or damaged.",
+    "high": "A major function does not work, such as signing in or searching.",
     "medium": "A less important function does not work.",
     "low": "A question or a suggestion.",
 }

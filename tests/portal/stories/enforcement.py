@@ -1,0 +1,74 @@
+"""Story 8: an investigator's way to a report. And the registry checks a card."""
+
+from playwright.async_api import expect
+
+from messages.approval import ApprovalAdministratorDecided
+from tests.portal.chromium import check, fill, press
+from tests.portal.patients import BORN_ON, fills, new_last_name
+from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER
+
+
+async def test_8_an_investigator_is_told_each_missing_step(site):
+    last_name, doctor = new_last_name(), await site.person()
+    await fills(site, doctor, "Alex", last_name)
+    officer = await site.applicant(OFFICER)
+    page, admin = await site.browser(officer), await site.browser(await site.person(ADMIN))
+    await page.goto("/")
+    await expect(page.locator("main")).to_contain_text("highest-ranking official")
+
+    await admin.goto("/admin/agencies/new")
+    await fill(admin, {"Name of the agency": officer.form["agency_name"], "People": f"{officer.name}, {officer.email}"})
+    await fill(admin, {"Name of the highest": "Lee Chief", "Their title": "Colonel", "This is the whole list": True})
+    await check(admin)
+    await press(admin, "Save list")
+    await check(admin)
+    await site.does(
+        ApprovalAdministratorDecided, registration_id=officer.id, administrator=ADMINISTRATOR, decision="approve"
+    )
+
+    async def ask():
+        await page.goto("/search")
+        await fill(
+            page, {"Case number": "26-0042", "First name": "Alex", "Last name": last_name, "Date of birth": BORN_ON}
+        )
+        await press(page, "Send the request")
+
+    page = await site.browser(officer)
+    await ask()
+    await expect(page.get_by_role("alert")).to_contain_text("You need the training")
+    await press(admin, officer.form["agency_name"])
+    await check(admin)
+    await press(admin, "Record it")
+    await fill(admin, {"Day of the training": site.today})
+    await press(admin, "Record training")
+
+    await ask()
+    await expect(page.get_by_role("alert")).to_contain_text("no open case")
+    await press(page, "Cases")
+    await fill(page, {"Case number": "26-0042"})
+    await press(page, "Open case")
+    await check(page)
+    await ask()
+    await expect(page.locator("main")).to_contain_text("An administrator must approve")
+    await expect(page.get_by_role("button", name="Collect the report")).to_have_count(0)
+
+    await press(admin, "History requests")
+    await check(admin)
+    await press(admin, officer.name)
+    await check(admin)
+    await fill(admin, {"Your decision": "Approve"})
+    await press(admin, "Save decision")
+    await page.goto(await site.link(officer.email, "history.decided"))
+    await press(page, "My requests")
+    await press(page, f"Alex {last_name}")
+    await press(page, "Collect the report")
+    await expect(page.locator("main")).to_contain_text(doctor.form["dea_number"])
+
+
+async def test_the_registry_checks_a_card(site):
+    page = await site.browser(await site.person("Medical Marijuana Registry"))
+    await page.goto("/")
+    await fill(page, {"Card number": "MMP-0000", "Cardholder": BORN_ON})
+    await press(page, "Check card")
+    await expect(page.get_by_role("status")).to_contain_text("No valid card")
+    await check(page)

@@ -1,0 +1,96 @@
+"""Story 10: someone who is locked out gets help. And a report of misuse reaches its outcome."""
+
+from playwright.async_api import expect
+
+from messages.account import AccountLoginAttempted, AccountRevoked
+from tests.portal.chromium import check, fill, press
+from tests.portal.people import ADMIN, ADMINISTRATOR
+from workers.portal.sending import Refused
+
+
+async def lock_out(site, person):
+    for _ in range(10):
+        try:
+            await site.does(AccountLoginAttempted, address=person.email, password="Not-the-password-1")
+        except Refused as refused:
+            if refused.answer.code == "locked":
+                return
+    raise AssertionError("the address was not locked")
+
+
+async def take_step(page, title, answers, button):
+    await page.locator("summary", has_text=title).press("Enter")
+    await fill(page, answers)
+    await press(page, button)
+
+
+async def test_10_a_locked_out_user_gets_an_answer(site):
+    user, helper, leaver = await site.person(), await site.person(ADMIN), await site.person(ADMIN)
+    subject = f"{user.name} cannot sign in"
+    await lock_out(site, user)
+    page = await site.browser()
+    await page.goto("/sign-in")
+    await press(page, "Get help")
+    await check(page)
+    await fill(
+        page, {"Subject": subject, "What happened?": "It says that I am locked out.", "How serious is it?": "High"}
+    )
+    await fill(page, {"Your name": user.name, "E-mail address": user.email})
+    await press(page, "Send to the help desk")
+    await check(page)
+
+    staff, late = await site.browser(helper), await site.browser(leaver)
+    await staff.goto("/admin/tickets")
+    await check(staff)
+    await press(staff, subject)
+    await late.goto(staff.url)
+    await site.does(
+        AccountRevoked, account_id=leaver.id, administrator=ADMINISTRATOR, ground="policy_breach", reason="Left"
+    )
+    await fill(late, {"Your answer": "Send me your password."})
+    await press(late, "Send answer")
+    await expect(late.get_by_role("heading", level=1)).to_have_text("Sign in")
+    await fill(staff, {"Your answer": "Reset your password. That ends the lock."})
+    await press(staff, "Send answer")
+    await take_step(
+        staff, "Escalate", {"Who takes": "The system's vendor", "Why is it escalated?": "Third time"}, "Escalate ticket"
+    )
+    await check(staff)
+
+    await page.goto(await site.link(user.email, "ticket.opened"))
+    await press(page, "Get a one-time link")
+    await fill(page, {"E-mail address": user.email})
+    await press(page, "Send")
+    await page.goto(await site.link(user.email, "entry_link"))
+    await press(page, "Continue")
+    await check(page)
+    await press(page, subject)
+    await expect(page.locator("main")).to_contain_text("That ends the lock.")
+    for hidden in ("Third time", "Send me your password."):
+        await expect(page.locator("main")).not_to_contain_text(hidden)
+    await check(page)
+    await fill(page, {"Your reply": "It works again."})
+    await press(page, "Send reply")
+
+    await take_step(staff, "Resolve", {"How was it solved?": "The password was reset."}, "Resolve ticket")
+    await expect(staff.locator("main")).to_contain_text("It works again.")
+    await press(staff, "Close ticket")
+    await page.reload()
+    await expect(page.locator("main")).to_contain_text("The help desk closed it")
+
+
+async def test_a_report_of_misuse_is_referred(site):
+    page, admin = await site.browser(), await site.browser(await site.person(ADMIN))
+    await page.goto("/misuse")
+    await check(page)
+    await fill(page, {"What do you want": "Suspected misuse", "What happened?": "A colleague looks up neighbors."})
+    await press(page, "Send report")
+    reference = (await page.get_by_role("status").inner_text()).split()[-1].rstrip(".")
+    await admin.goto("/admin/conduct")
+    await check(admin)
+    await admin.goto(await site.link(ADMINISTRATOR, reference))
+    await take_step(
+        admin, "Refer", {"Name of the agency": "Medical Board", "E-mail address": "board@example.org"}, "Send referral"
+    )
+    await check(admin)
+    await site.mail("board@example.org", reference)
