@@ -89,7 +89,7 @@ class FromApplicant(Message):
 
 
 class RegistrationFormChecked(Message):
-    """A portal asks whether a form would be accepted, before it asks for password and consent. Nothing is stored (rule 3)."""
+    """A portal asks whether a form would be accepted, before it asks for password and consent. It registers nobody (rule 3)."""
 
     about = ""
     acted_by = person(email="applicants")

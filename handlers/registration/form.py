@@ -17,7 +17,7 @@ from handlers.outcomes import Refuse
 from handlers.roles import Role
 from messages.errors import FieldFault
 from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
-from messages.lists.registrations import FormWarning
+from messages.lists.registrations import FormWarning, WarningCode
 from messages.registration import Applicant, Consent
 from store.accounts import numbers, terms
 from store.accounts.credentials import normalise_number
@@ -31,7 +31,7 @@ _PHONE_DIGITS_MIN: Final = 7
 _CLOCKS_DIFFER: Final = timedelta(days=1)
 """A portal that sends its local time as UTC is ahead by less than this."""
 _WITH_SUFFIX: Final = re.compile(r"(\w{9})\s*-\s*([A-Za-z0-9]+)")
-_NOT_DEA: Final = "is not a valid DEA number. Check its two letters and seven digits"
+_NOT_DEA: Final = "is not valid. Check its two letters and seven digits"
 
 
 async def accepted_form(context: Context, form: Applicant, role: Role) -> Applicant:
@@ -92,9 +92,9 @@ def _impossible(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
     if form.dea_number is not None and not dea_is_valid(normalise_number(_without_suffix(form.dea_number))):
         yield "dea_number", _NOT_DEA
     if form.npi is not None and not npi_is_valid(normalise_number(form.npi)):
-        yield "npi", "is not a valid NPI. Check its ten digits"
+        yield "npi", "is not valid. Check its ten digits"
     if form.ncpdp is not None and not ncpdp_is_valid(normalise_number(form.ncpdp)):
-        yield "ncpdp", "is not a valid NCPDP number. Check its seven digits"
+        yield "ncpdp", "is not valid. Check its seven digits"
     if form.institution_dea_number is not None and not dea_is_valid(normalise_number(form.institution_dea_number)):
         yield "institution_dea_number", _NOT_DEA
     for name in ("csp_number", "license_number", "badge_number", "institution_dea_suffix"):
@@ -130,6 +130,7 @@ async def warnings_about(context: Context, registration: Registration) -> AsyncI
         for other in await numbers.holders(context.tx, number):
             if other.registration_id == registration.registration_id:
                 continue
+            code: WarningCode
             if other.is_closed:
                 code = "own_closed_account" if applicant.is_same(other.identity) else "closed_account"
             else:

@@ -6,6 +6,8 @@ from typing import Literal
 
 from messages.history_report import Shown
 
+WarningCode = Literal["not_valid", "open_account", "open_registration", "closed_account", "own_closed_account"]
+
 
 class Need(Shown):
     """Something that a registration lacks. ``field`` and ``code`` are those of the refusal ``not_ready``."""
@@ -22,6 +24,6 @@ class FormWarning(Shown):
     """
 
     field: str
-    code: Literal["not_valid", "open_account", "open_registration", "closed_account", "own_closed_account"]
+    code: WarningCode
     text: str
     other_id: str | None = None

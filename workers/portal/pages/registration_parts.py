@@ -127,8 +127,8 @@ def answers(form: Applicant) -> list[tuple[str, str]]:
 
 def current_documents(registration: ListedRegistration) -> list[ListedDocument]:
     """Return the documents that no later one has replaced."""
-    last = {one.document: one for one in registration.documents}
-    return [one for one in registration.documents if one.document == "other" or last[one.document] is one]
+    last = {one.document: one for one in registration.documents if one.document != "other"}
+    return [*last.values(), *(one for one in registration.documents if one.document == "other")]
 
 
 def upload_form(visit: Visit, registration: ListedRegistration, button: str) -> Form | None:

@@ -1,6 +1,7 @@
 """Impossible values are refused at their field, and an NPI or personal DEA number stays with one person."""
 
 from datetime import date, timedelta
+from email import message_from_bytes, policy
 
 import pytest
 
@@ -16,6 +17,8 @@ from store.registration import registrations
 from store.reviews import reviews
 from tests.helpers import people
 from tests.unit.handlers.bench import decision, document_received
+from workers.factory import renderer_of
+from workers.settings import load_settings
 
 ADMIN = {"administrator": "a@example.org"}
 RESIDENT = "Medical Resident with Prescriptive Authority"
@@ -208,3 +211,15 @@ async def test_anyone_reads_the_programme(bench):
     steps = {role.name: role.steps for role in programme.roles}
     assert (len(steps), steps["Dentist"], steps["FBI"]) == (30, ("documents",), ("agency_list", "training"))
     assert (programme.password.length_min, len(programme.password.needs), programme.terms_version) == (8, 4, None)
+
+
+async def test_the_request_for_documents_names_the_blank_form_and_the_fax_number(bench):
+    url = "https://example.org/form.pdf"
+    bench._renderer = renderer_of(load_settings(contact_fax="860-555-0199", identity_form_url=url))
+    await bench.register()
+    await bench.send(bench.email_verified())
+    mail = message_from_bytes(bench.written[-1].content, policy=policy.default)
+    for part in "plain", "html":
+        text = mail.get_body(part).get_content()
+        assert url in text
+        assert "860-555-0199" in text
