@@ -116,13 +116,14 @@ def _answer_with(result: type[BaseModel] | None) -> type[Answer]:
     if result is None:
         return Answer
     about = f"An answer whose result is a {result.__name__}."
-    return create_model(f"AnswerWith{result.__name__}", __base__=Answer, __doc__=about, result=(result | None, None))
+    optional: Any = result | None
+    return create_model(f"AnswerWith{result.__name__}", __base__=Answer, __doc__=about, result=(optional, None))
 
 
 def _answers_to(model: type[Message]) -> list[str]:
     """Return the names of the types of answer that a kind can get."""
-    results = [result for result in (result_type(model), model.refuses_with) if result] or [None]
-    return list(dict.fromkeys(_answer_with(result).__name__ for result in results))
+    results = [result for result in (result_type(model), model.refuses_with) if result]
+    return list(dict.fromkeys(_answer_with(result).__name__ for result in results)) or ["Answer"]
 
 
 def _typed_responses(model: type[Message]) -> Document:
