@@ -13,13 +13,19 @@ from pathlib import PurePosixPath
 from typing import IO, Final, cast
 
 from messages.errors import Malformed
+from messages.files.uploads import is_system_file
 
 _ZIP: Final = b"PK"
 _ZIP_KINDS: Final = (b"\x03\x04", b"\x05\x06")  # the first file, or the end of an empty archive
 _GZIP: Final = b"\x1f\x8b"
 _OLD_EXCEL: Final = b"\xd0\xcf\x11\xe0"
-_WORKBOOKS: Final = {"xl/workbook.xml": "an Excel workbook (.xlsx)", "content.xml": "an OpenDocument file (.ods)"}
-_DAMAGE: Final = (zipfile.BadZipFile, gzip.BadGzipFile, zlib.error, EOFError)
+_WORKBOOK_PART: Final = "xl/workbook.xml"
+_WORKBOOKS: Final = {
+    _WORKBOOK_PART: "an Excel workbook (.xlsx)",
+    "xl/workbook.bin": "a binary Excel workbook (.xlsb)",
+    "content.xml": "an OpenDocument file (.ods)",
+}
+_DAMAGE: Final = (zipfile.BadZipFile, gzip.BadGzipFile, zlib.error, EOFError, NotImplementedError)
 _ENCRYPTED: Final = 0x1
 _BLOCK_BYTES: Final = 1024 * 1024
 
@@ -54,10 +60,10 @@ def members_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Memb
     start = file.read(4)
     file.seek(0)
     if start == _OLD_EXCEL:
-        raise _workbook("an Excel workbook (.xls)")
+        raise _workbook("an Excel workbook with a password, or of the old kind (.xls)")
     try:
         with ExitStack() as stack:
-            if start.startswith(_ZIP) and start.endswith(_ZIP_KINDS):
+            if _is_zip(start):
                 archive = stack.enter_context(zipfile.ZipFile(file))
                 yield [
                     Member(entry.filename, entry.file_size, stack.enter_context(_opened(archive, entry)))
@@ -70,6 +76,43 @@ def members_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Memb
                 yield [Member("", size, file)]
     except _DAMAGE:
         raise Malformed("The archive is damaged or incomplete. Download or copy it again.") from None
+
+
+def is_archive(raw: bytes) -> bool:
+    """Return whether some bytes begin as a ZIP or gzip file does."""
+    return _is_zip(raw[:4]) or raw.startswith(_GZIP)
+
+
+def is_workbook(file: IO[bytes]) -> bool:
+    """Return whether a seekable stream is an .xlsx file, which is a ZIP archive, too."""
+    file.seek(0)
+    try:
+        if not _is_zip(file.read(4)):
+            return False
+        with zipfile.ZipFile(file) as archive:
+            return _WORKBOOK_PART in archive.namelist()
+    except _DAMAGE:
+        return False  # ``members_of`` names the damage.
+    finally:
+        file.seek(0)
+
+
+def only_file_of(raw: bytes, limits: ArchiveLimits) -> bytes:
+    """Return the one file of a ZIP or gzip archive. Other bytes are returned as they are.
+
+    Raises:
+        Malformed: as ``members_of``, or the archive has several files.
+    """
+    if not is_archive(raw):
+        return raw
+    with members_of(io.BytesIO(raw), limits) as members:
+        if len(members) > 1:
+            raise Malformed(f"The archive has {len(members):,} files. Send each file by itself.")
+        return members[0].stream.read(members[0].size)
+
+
+def _is_zip(start: bytes) -> bool:
+    return start.startswith(_ZIP) and start.endswith(_ZIP_KINDS)
 
 
 def _entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfile.ZipInfo]:
@@ -86,8 +129,8 @@ def _entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfile.Zi
 
 
 def _is_hidden(name: str) -> bool:
-    """Return whether a file is one that macOS adds to an archive."""
-    return PurePosixPath(name).name.startswith(".") or name.startswith("__MACOSX/")
+    """Return whether a file is one that macOS or Windows adds to an archive."""
+    return is_system_file(PurePosixPath(name.replace("\\", "/")).name) or name.startswith("__MACOSX/")
 
 
 def _opened(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> IO[bytes]:

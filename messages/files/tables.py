@@ -1,6 +1,6 @@
 """Read a table from lines of text, with any usual separator. Columns are found by name, in any case and order.
 
-Title rows above the header, empty rows, repeated headers and unknown columns are skipped.
+Title rows above the header (Excel's ``sep=;`` is one), empty rows, repeated headers and unknown columns are skipped.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from messages.errors import FieldFault, Invalid
 SEPARATORS: Final = ",\t;|"
 TITLE_ROWS_MAX: Final = 20
 _FAULTS_LISTED: Final = 20
+_NAMED_SEPARATOR: Final = re.compile(r'\ufeff?"?sep=([^\w"\r\n])', re.IGNORECASE)
 _NOT_IN_NAMES: Final = re.compile(r"[\W_]+")
 
 
@@ -56,6 +57,8 @@ class Row(NamedTuple):
 class Table:
     """A table of one of several layouts. Its rows can be read once.
 
+    ``absent`` has the optional columns that it lacks, and ``unknown`` the names in its header that the layout lacks.
+
     Raises:
         Invalid: no header fits, or, while rows are read, a quotation has no end or the last line is cut off.
     """
@@ -72,6 +75,8 @@ class Table:
                 raise fault(header.line, "header", f"has the column {column} twice")
         self._places = [names.index(name) if name in names else self.width for name in wanted]
         self._width_min = max(self._places[: len(self.layout.required)]) + 1
+        self.absent = tuple(column for column in self.layout.optional if _comparable(column) not in names)
+        self.unknown = tuple(cell.strip() for cell in header.cells if _comparable(cell) not in ("", *wanted))
 
     def __iter__(self) -> Iterator[Row]:
         """Yield the rows that have any text."""
@@ -141,9 +146,11 @@ class _Header(NamedTuple):
 
 def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
     """Read up to the first line that has all required columns of a layout. The first such layout is taken."""
-    near = []
+    near, separators = [], SEPARATORS
     for line, text in enumerate(islice(lines, TITLE_ROWS_MAX + 1), start=1):
-        for separator in SEPARATORS:
+        if line == 1 and (named := _NAMED_SEPARATOR.match(text)):
+            separators = named[1] + SEPARATORS
+        for separator in separators:
             cells = _cells(text.lstrip("\ufeff"), separator)
             names = set(map(_comparable, cells))
             for layout in layouts:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import codecs
 import io
-from collections.abc import Iterator
+from collections.abc import Generator
 from typing import IO, Final
 
 from messages.errors import Malformed
@@ -17,6 +17,7 @@ WINDOWS_1252: Final = "windows-1252"
 LINE_CHARS_MAX: Final = 1024 * 1024
 """No table has such a line. The limit keeps a file without line ends out of the memory."""
 
+_DAMAGED_UTF_16: Final = "Its UTF-16 text is damaged or cut off. Save or copy it again."
 # Windows gives its five unassigned bytes the control characters of the same number. Python's codec refuses them.
 _WINDOWS: Final = "".join(bytes([byte]).decode("cp1252", "ignore") or chr(byte) for byte in range(256))
 _STRAY: Final = {0xDC00 + byte: _WINDOWS[byte] for byte in range(128, 256)}
@@ -37,7 +38,29 @@ def encode(text: str, encoding: str = UTF_8) -> bytes:
     return bytes(map(_WINDOWS.index, text)) if encoding == WINDOWS_1252 else text.encode()
 
 
-def lines_of(stream: IO[bytes]) -> Iterator[str]:
+def text_of(raw: bytes) -> str:
+    """Return the text of a whole file, without a byte order mark.
+
+    Raises:
+        Malformed: its UTF-16 is damaged.
+    """
+    return decode(without_utf_16(raw).removeprefix(codecs.BOM_UTF8))
+
+
+def without_utf_16(raw: bytes) -> bytes:
+    """Return UTF-16 as UTF-8 without a byte order mark. Other bytes are returned as they are, at no cost.
+
+    Raises:
+        Malformed: its UTF-16 is damaged.
+    """
+    encoding = _encoding_of(raw[:4])
+    try:
+        return raw if encoding == "utf-8-sig" else raw.decode(encoding).encode()
+    except UnicodeError:
+        raise Malformed(_DAMAGED_UTF_16) from None
+
+
+def lines_of(stream: IO[bytes]) -> Generator[str]:
     """Yield the lines of a seekable stream, each with its line end, without a byte order mark.
 
     Raises:
@@ -56,7 +79,7 @@ def lines_of(stream: IO[bytes]) -> Iterator[str]:
                 raise Malformed(f"Line {number} has a zero byte. The file is damaged, or it is no text.")
             yield line if line.isascii() else line.translate(_STRAY)
     except UnicodeError:
-        raise Malformed("Its UTF-16 text is damaged or cut off. Save or copy it again.") from None
+        raise Malformed(_DAMAGED_UTF_16) from None
     finally:
         if not stream.closed:
             text.detach()  # the caller closes the stream

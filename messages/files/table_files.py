@@ -1,0 +1,89 @@
+"""Find the tables in a file: text in any usual encoding or an Excel workbook, also in a ZIP or gzip archive."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+from typing import IO, Final
+
+from messages.errors import Malformed, Permanent
+from messages.files.archives import ArchiveLimits, is_workbook, members_of
+from messages.files.tables import Layout, Table
+from messages.files.text import lines_of
+from messages.files.workbooks import sheets_of
+
+_NOT_TABLES: Final = frozenset({".pdf", ".doc", ".docx", ".htm", ".html", ".md"})
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A file of an archive, or a sheet of a workbook. ``name`` is empty for a plain file."""
+
+    name: str
+    lines: Iterator[str]
+
+
+@dataclass(frozen=True, slots=True)
+class FoundTable:
+    """The table of a file. ``left_out`` names the other sheets and files, which the user should be told about."""
+
+    table: Table
+    name: str
+    left_out: tuple[str, ...]
+
+
+@contextmanager
+def parts_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Part]]:
+    """Provide what may be a table in a seekable stream. Documents that explain an archive are left out.
+
+    Raises:
+        Malformed: it is past a limit, encrypted or damaged. Damage may show only when the block reads.
+    """
+    with ExitStack() as stack:
+        streams = [("", file)]
+        if not is_workbook(file):
+            streams = [(member.name, member.stream) for member in stack.enter_context(members_of(file, limits))]
+        parts = []
+        for name, stream in streams:
+            if is_workbook(stream):
+                sheets = stack.enter_context(sheets_of(stream, limits))
+                parts += [Part(f"{name}, sheet {title}".removeprefix(", "), lines) for title, lines in sheets]
+            elif not _is_document(name):
+                parts.append(Part(name, stack.enter_context(closing(lines_of(stream)))))
+        if not parts:
+            raise Malformed("It has no table: no .txt or .csv file, and no visible sheet with any text.")
+        yield parts
+
+
+@contextmanager
+def open_table(file: IO[bytes], layouts: Sequence[Layout], limits: ArchiveLimits) -> Iterator[FoundTable]:
+    """Provide the one table of a seekable stream that fits a layout. Rows are read as the block asks for them.
+
+    Raises:
+        Malformed: as ``parts_of``, or several sheets or files fit.
+        Invalid: none fits, or, while rows are read, a quotation has no end.
+    """
+    with parts_of(file, limits) as parts:
+        tables: list[tuple[str, Table]] = []
+        errors: list[tuple[str, Permanent]] = []
+        for part in parts:
+            try:
+                tables.append((part.name, Table(part.lines, layouts)))
+            except Permanent as error:
+                if len(parts) == 1:
+                    raise
+                errors.append((part.name, error))
+        if not tables:
+            raise Malformed(" ".join(f"{name}: {error.text}" for name, error in errors))
+        if len(tables) > 1:
+            names = "; ".join(name for name, _ in tables)
+            raise Malformed(f"It has {len(tables)} tables ({names}). Save each as a file of its own.")
+        name, table = tables[0]
+        yield FoundTable(table, name, tuple(name for name, _ in errors))
+
+
+def _is_document(name: str) -> bool:
+    path = PurePosixPath(name.lower())
+    return path.suffix in _NOT_TABLES or path.stem == "readme"

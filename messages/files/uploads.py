@@ -1,0 +1,28 @@
+"""Tell from its name whether an uploaded file is finished, and give it a message id. Folders and SFTP share these rules."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from typing import Final
+
+UNFINISHED_ENDINGS: Final = (".up", ".part", ".partial", ".filepart", ".tmp", ".crdownload")
+"""Programs write under such a name, and rename the file when it is whole. VistA uses ``.UP``."""
+_SYSTEM_NAMES: Final = frozenset({"thumbs.db", "desktop.ini"})
+
+
+def is_unfinished(name: str) -> bool:
+    """Return whether the name says that the file is still being written."""
+    return name.lower().endswith(UNFINISHED_ENDINGS)
+
+
+def is_system_file(name: str) -> bool:
+    """Return whether a file is hidden, or one that Windows, macOS or Office makes for itself."""
+    return name.startswith((".", "~$")) or name.lower() in _SYSTEM_NAMES
+
+
+def message_id_of(name: str, content: bytes) -> str:
+    """Return an id that is the same whenever this file is sent. The same name with other content is a new message."""
+    digest = hashlib.sha256(os.fsencode(name) + b"\0")
+    digest.update(content)
+    return f"file-{digest.hexdigest()}"
