@@ -4,36 +4,29 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from pydantic import AfterValidator, StringConstraints, model_validator
+from pydantic import StringConstraints, model_validator
 
-from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
-from messages.message import Day, Email, Items, Line, Message, Phone, ShortLine, codes, publishes
+from messages.message import (
+    Day,
+    Dea,
+    Email,
+    Items,
+    Line,
+    Message,
+    Ncpdp,
+    Npi,
+    OrBlank,
+    Phone,
+    ShortLine,
+    codes,
+    from_text,
+    publishes,
+)
 from messages.results import RegisteredDispenser
 from messages.rights import allow
+from messages.typed import plain_number
 
-
-def _dea(value: str) -> str:
-    if not dea_is_valid(value) or not value.isupper():
-        raise ValueError("is not a DEA number (two capital letters, seven digits, the last one a check digit)")
-    return value
-
-
-def _npi(value: str) -> str:
-    if not npi_is_valid(value):
-        raise ValueError("is not an NPI (ten digits, the last one a check digit)")
-    return value
-
-
-def _ncpdp(value: str) -> str:
-    if not ncpdp_is_valid(value):
-        raise ValueError("is not an NCPDP provider id (seven digits, the last one a check digit)")
-    return value
-
-
-Dea = Annotated[str, StringConstraints(min_length=9, max_length=9), AfterValidator(_dea)]
-Npi = Annotated[str, StringConstraints(min_length=10, max_length=10), AfterValidator(_npi)]
-Ncpdp = Annotated[str, StringConstraints(min_length=7, max_length=7), AfterValidator(_ncpdp)]
-Number = Annotated[str, StringConstraints(pattern=r"^[A-Z0-9]{7,10}$")]
+Number = Annotated[str, StringConstraints(pattern=r"^[A-Z0-9]{7,10}$"), from_text(plain_number)]
 """Any of a registered dispenser's numbers: DEA, NPI or NCPDP."""
 
 Exempt = Literal["inpatient", "treatment", "short_supply", "administered", "sample"]
@@ -63,15 +56,15 @@ class DispenserRegistered(Message):
     events = publishes("dispenser.registered")
     returns = RegisteredDispenser
 
-    dea: Dea | None = None
-    npi: Npi | None = None
-    ncpdp: Ncpdp | None = None
+    dea: OrBlank[Dea] = None
+    npi: OrBlank[Npi] = None
+    ncpdp: OrBlank[Ncpdp] = None
     name: Line
     dispenser_kind: Literal["pharmacy", "practitioner", "veterinarian"]
     facility: Literal["institutional", "treatment_programme", "licensed_facility"] | None = None
     submitters: Annotated[tuple[ShortLine, ...], Items(50)] = ()
     contact_email: Email
-    contact_phone: Phone | None = None
+    contact_phone: OrBlank[Phone] = None
 
     @model_validator(mode="after")
     def _has_a_number(self) -> DispenserRegistered:
@@ -95,7 +88,7 @@ class DispenserExemptionDeclared(AboutDispenser):
 
     exemption: Exempt
     from_on: Day
-    to_on: Day | None = None
+    to_on: OrBlank[Day] = None
 
     @model_validator(mode="after")
     def _ends_after_it_begins(self) -> DispenserExemptionDeclared:

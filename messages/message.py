@@ -5,12 +5,12 @@ from __future__ import annotations
 import importlib
 import pkgutil
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from functools import cache
 from types import MappingProxyType
-from typing import Annotated, Any, ClassVar, Literal, get_args
+from typing import Annotated, Any, ClassVar, Literal, TypeVar, get_args
 
 from pydantic import (
     AfterValidator,
@@ -24,12 +24,22 @@ from pydantic import (
     SerializerFunctionWrapHandler,
     StringConstraints,
 )
-from pydantic_core import CoreSchema, PydanticCustomError, core_schema
+from pydantic_core import CoreSchema, PydanticCustomError, PydanticKnownError, core_schema
 
 import messages
 from messages.envelope import JSON
 from messages.identifiers import FIRST_YEAR
 from messages.rights import Rights
+from messages.typed import (
+    PHONE_PATTERN,
+    plain_phone,
+    plain_zip,
+    read_date,
+    read_dea,
+    read_ncpdp,
+    read_npi,
+    read_prescriber_dea,
+)
 
 _EMAIL = re.compile(
     r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+(\.[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+)*"
@@ -187,6 +197,18 @@ def _serialize(value: object, serialize: SerializerFunctionWrapHandler) -> objec
     return serialize(value)
 
 
+def from_text(read: Callable[[str], object]) -> BeforeValidator:
+    """Read a text before the limits of its type apply. So a schema shows the clean form, and ordinary forms are accepted too."""
+    return BeforeValidator(lambda value: read(value) if isinstance(value, str) else value)
+
+
+def _day(text: str) -> date:
+    try:
+        return read_date(text)
+    except ValueError:
+        raise PydanticKnownError("date_type") from None
+
+
 def _email(value: str) -> str:
     local, _, domain = value.rpartition("@")
     if len(local) > 64 or len(domain) > 253 or not _EMAIL.fullmatch(value):
@@ -197,7 +219,7 @@ def _email(value: str) -> str:
 def _one_line(value: str) -> str:
     if _CONTROL_OR_BREAK.search(value):
         raise ValueError("contains control characters")
-    return value
+    return value.strip() or value
 
 
 def person_name(value: str) -> str:
@@ -213,11 +235,23 @@ def _prose(value: str) -> str:
     return value
 
 
-Email = Annotated[str, StringConstraints(min_length=3, max_length=254), AfterValidator(_email)]
+_Value = TypeVar("_Value")
+OrBlank = Annotated[_Value | None, from_text(lambda text: text if text.strip() else None)]
+"""A value that may be missing. An empty text or blanks are no value, as in a form or a table.
+
+It is not for a field that names who acts or narrows a question: there, a value that got lost must not widen the message.
+"""
+
+Email = Annotated[
+    str,
+    StringConstraints(min_length=3, max_length=254),
+    AfterValidator(_email),
+    from_text(lambda text: text.strip(" \t\u00a0")),
+]
 """One e-mail address in ASCII (RFC 5321, 5322 dot-atom). Comparisons ignore case (rule 2)."""
 
 Line = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_one_line)]
-"""One line of text. Control characters and characters that change the text direction are refused."""
+"""One line of text, without blanks around it. Control characters and characters that change the text direction are refused."""
 
 ShortLine = Annotated[str, StringConstraints(min_length=1, max_length=60), AfterValidator(_one_line)]
 """A short line of text, such as a name or a code."""
@@ -225,8 +259,23 @@ ShortLine = Annotated[str, StringConstraints(min_length=1, max_length=60), After
 PersonName = Annotated[ShortLine, AfterValidator(person_name)]
 """The name of a person, or a part of it; never something that becomes a link in an e-mail."""
 
-Phone = Annotated[str, StringConstraints(max_length=60, pattern=r"^[0-9 ()+.\-]+( ?(x|ext\.?) ?[0-9]+)?$")]
+Phone = Annotated[str, StringConstraints(max_length=60, pattern=PHONE_PATTERN), from_text(plain_phone)]
 """A telephone number, with or without an extension. E-mails show it, so it can never be a link."""
+
+Dea = Annotated[str, StringConstraints(min_length=9, max_length=9), from_text(read_dea)]
+"""The DEA number of a pharmacy or an institution."""
+
+PrescriberDea = Annotated[str, StringConstraints(min_length=9, max_length=60), from_text(read_prescriber_dea)]
+"""A DEA number, with a suffix if the prescriber uses an institution's number: ``AS1234563-012``."""
+
+Npi = Annotated[str, StringConstraints(min_length=10, max_length=10), from_text(read_npi)]
+"""A National Provider Identifier."""
+
+Ncpdp = Annotated[str, StringConstraints(min_length=7, max_length=7), from_text(read_ncpdp)]
+"""The NCPDP provider id of a pharmacy."""
+
+Zip = Annotated[ShortLine, AfterValidator(plain_zip)]
+"""A ZIP code as five or nine digits, or a foreign postal code as it is."""
 
 Prose = Annotated[str, StringConstraints(min_length=1, max_length=4000), AfterValidator(_prose)]
 """A text of several lines."""
@@ -267,7 +316,7 @@ Moment = Annotated[
 ]
 """A date and time with its time zone. It is stored as UTC."""
 
-Day = Annotated[date, Field(ge=date(FIRST_YEAR, 1, 1))]
+Day = Annotated[date, Field(ge=date(FIRST_YEAR, 1, 1)), from_text(_day)]
 """A date without a time. The year 9999 may stand for "without end"."""
 
 
