@@ -27,8 +27,11 @@ def test_files_that_are_written_or_reported_are_left_alone(tmp_path: Path) -> No
     assert [file.name for file in new_files(tmp_path, now)] == ["a.dat", "d.dat"]
 
 
-async def test_each_file_is_sent_once_and_gets_its_report(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> None:
+async def test_each_file_is_sent_once_and_gets_its_report(
+    rabbitmq: Broker, amqp_url: str, tmp_path: Path, monkeypatch
+) -> None:
     """Also a file that cannot be used."""
+    monkeypatch.setattr("workers.cli.watch.SETTLED_SECONDS", 0)
     site = await site_on(rabbitmq, amqp_url, tmp_path).declared()
     folder = tmp_path / "outgoing"
     folder.mkdir()

@@ -108,5 +108,11 @@ async def _watch(folder: Path, timeout_seconds: float) -> int:
         raise WrongUse(f"{folder} is not a folder.")
     settings = site_settings()
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
-        await send_new_files(folder, publisher, bytes_max=settings.file_bytes_max, timeout_seconds=timeout_seconds)
+        await send_new_files(
+            folder,
+            publisher,
+            bytes_max=settings.file_bytes_max,
+            timeout_seconds=timeout_seconds,
+            state=settings.programme.state,
+        )
     return GOOD

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import io
-import os
 import time
 from collections.abc import Iterator
 from contextlib import redirect_stdout
@@ -13,43 +11,76 @@ from pathlib import Path
 
 from messages.answer import Answer
 from messages.errors import BrokerAway, Malformed
+from messages.files.uploads import message_id_of
 from workers.cli.files import ask_about, packed
 from workers.cli.output import hint, say
 from workers.cli.submissions import show_answer
+from workers.cli.watched_folder import SETTLED_SECONDS, Version, WatchedFolder, remove_report, write_report
 from workers.client import Publisher
 
-_REPORT = ".report.txt"
-_UNFINISHED = (".part", ".tmp", ".filepart")
 _LOOK_SECONDS = 2.0
-_SETTLED_SECONDS = 5.0
-"""A file that changed more recently may still be written."""
+_STATE = "CT"
 
 
-async def send_new_files(folder: Path, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> None:
+async def send_new_files(
+    folder: Path, publisher: Publisher, *, bytes_max: int, timeout_seconds: float, state: str = _STATE
+) -> None:
     """Send new files until this is cancelled. A file without a report is sent again, and takes effect only once."""
     say(f"Watching {folder}. Each file gets a report beside it. Ctrl-C stops.")
+    watched = WatchedFolder(folder, state, settled_seconds=SETTLED_SECONDS)
+    said: set[str] = set()
     while True:
-        for file in new_files(folder, time.time()):
-            try:
-                await _send(file, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds)
-            except BrokerAway as error:
-                hint(f"{_printable(file.name)} was not sent: {error} It is tried again.")
-            except OSError as error:
-                hint(f"{_printable(file.name)} was left out: {error.strerror}.")
+        look = await asyncio.to_thread(watched.look, time.monotonic())
+        remarks = [_printable(f"{path} is skipped: {why}.") for path, why in look.skipped.items()]
+        for remark in remarks:
+            if remark not in said:
+                hint(remark)
+        for version in look.new:
+            if remark := await _why_not_sent(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds):
+                remarks.append(remark)
+                if remark not in said:
+                    hint(remark)
+        said = set(remarks)
         await asyncio.sleep(_LOOK_SECONDS)
 
 
-async def _send(file: Path, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> None:
+async def _why_not_sent(version: Version, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> str:
+    """Send a file, and return what went wrong, if anything."""
+    try:
+        await _send(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds)
+    except BrokerAway as error:
+        return _printable(f"{version.file.name} was not sent: {error} It is tried again.")
+    except OSError as error:
+        return _printable(f"{version.file.name} was left out: {error.strerror}. It is tried again.")
+    return ""
+
+
+async def _send(version: Version, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> None:
+    file, name = version.file, _printable(version.file.name)
     try:
         body = packed(file, use_gzip=None, bytes_max=bytes_max)
-        name = hashlib.sha256(os.fsencode(file.name) + b"\0" + body.wire).hexdigest()
-        answer = await ask_about(publisher, file, body, message_id=f"file-{name}", timeout_seconds=timeout_seconds)
+        if not version.is_current():
+            return  # It is being written again, and a later look finds it.
+        remove_report(file)
+        own_id = message_id_of(file.name, body.wire)
+        answer = await ask_about(publisher, file, body, message_id=own_id, timeout_seconds=timeout_seconds)
     except Malformed as error:
-        _write_report(file, f"{_printable(str(error))}\n")
+        if version.is_current():
+            _report(version, f"{_printable(str(error))}\n", f"{name}: not sent; its report says why")
         return
     if answer.is_final:
-        _write_report(file, _text(_printable(file.name), answer))
-        say(f"{_printable(file.name)}: {answer.status.replace('_', ' ')}")
+        _report(version, _text(name, answer), f"{name}: {answer.status.replace('_', ' ')}")
+
+
+def _report(version: Version, text: str, summary: str) -> None:
+    try:
+        write_report(version, text)
+    except OSError as error:
+        version.is_given_up = True  # Without a report, it would be sent at every look.
+        hint(f"The report on {_printable(version.file.name)} cannot be written: {error.strerror}.")
+        say(text.rstrip())
+    else:
+        say(summary)
 
 
 def _printable(text: str) -> str:
@@ -58,28 +89,10 @@ def _printable(text: str) -> str:
 
 
 def new_files(folder: Path, now: float) -> Iterator[Path]:
-    """Yield the files without a report, or with an older one. Skip files that may still be written."""
-    for file in sorted(folder.iterdir()):
-        if file.name.startswith(".") or file.name.endswith((_REPORT, *_UNFINISHED)):
-            continue
-        if file.is_symlink() or not file.is_file():  # a link could lead to any file of this machine
-            continue
-        changed_at, report = file.stat().st_mtime, _report_of(file)
-        if now - changed_at >= _SETTLED_SECONDS and not (report.exists() and report.stat().st_mtime >= changed_at):
-            yield file
-
-
-def _report_of(file: Path) -> Path:
-    return file.with_name(file.name + _REPORT)
-
-
-def _write_report(file: Path, text: str) -> None:
-    """Write the report in one step, so that nobody reads half of it."""
-    unfinished = file.with_name(f".{file.name}{_REPORT}")
-    unfinished.unlink(missing_ok=True)
-    with unfinished.open("x", encoding="utf-8") as report:  # this never follows a link
-        report.write(text)
-    unfinished.replace(_report_of(file))
+    """Yield the files whose content has no report. A single look must trust their times to skip those being written."""
+    for version in WatchedFolder(folder, _STATE, settled_seconds=0).look(now).new:
+        if not 0 <= now - version.file.stat().st_mtime < SETTLED_SECONDS:
+            yield version.file
 
 
 def _text(name: str, answer: Answer) -> str:
