@@ -12,7 +12,8 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, ValidationError, field_validator
 
-from messages.errors import Misconfigured
+from messages.errors import Malformed, Misconfigured
+from messages.files.documents import toml_of
 from messages.registration import Applicant
 
 Credential = Literal["csp", "dea", "license"]
@@ -107,9 +108,11 @@ def load_roles(file: Path | None) -> Roles:
         return standard_roles()
     standard = tomllib.loads(resources.files("handlers").joinpath("roles.toml").read_text("utf-8"))
     try:
-        own = tomllib.loads(file.read_text("utf-8"))
-    except (OSError, ValueError) as error:
-        raise Misconfigured(f"The table of roles cannot be read: {type(error).__name__}.") from None
+        own = toml_of(file.read_bytes())
+    except OSError as error:
+        raise Misconfigured(f"The table of roles cannot be read: {error.strerror}.") from None
+    except Malformed as error:
+        raise Misconfigured(f"The table of roles cannot be read. {error.text}") from None
     profiles = dict(standard["profile"])
     for name, profile in own.get("profile", {}).items():
         profiles[name] = {**profiles.get(name, {}), **profile}

@@ -19,6 +19,7 @@ from pydantic_core import ErrorDetails, from_json
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
+from messages.files.documents import not_json
 from messages.message import Message, field_names, kinds
 
 # For each error of pydantic: our own code, which never changes, and the text for the sender.
@@ -28,6 +29,7 @@ _FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "extra_forbidden": ("unknown_field", "is not a field of this kind; it is number {place} in its object"),
         "not_sealed": ("not_sealed", "seal the {name} (see `pmp keys public`)"),
         "literal_error": ("not_allowed", "must be one of: {allowed}"),
+        "wrong_format": ("wrong_format", "{advice}"),
         "string_type": ("wrong_type", "must be a text"),
         "bytes_type": ("wrong_type", "must be a text in Base64"),
         "bytes_invalid_encoding": ("wrong_format", "must be a text in Base64"),
@@ -206,7 +208,7 @@ def _check_keys(body: bytes, kind: str) -> None:
         # The hook returns nothing and numbers become their lengths, so the parsed body needs no memory.
         json.loads(body, object_pairs_hook=check_object, parse_int=len, parse_float=len)
     except (ValueError, RecursionError):
-        raise _not_json() from None
+        raise not_json(body) from None
 
 
 def _count_keys(value: object) -> int:
@@ -224,14 +226,10 @@ def _count_keys(value: object) -> int:
     return found
 
 
-def _not_json() -> Malformed:
-    return Malformed("The body is not JSON, or is nested too deep.", field="body", code="not_json")
-
-
 def _as_our_error(error: ValidationError, kind: str, body: bytes) -> Malformed | Invalid:
     details = error.errors(include_input=False, include_url=False)
     if details[0]["type"] == "json_invalid":
-        return _not_json()
+        return not_json(body)
     del details[_FAULTS_MAX:]
     document = from_json(body) if any(detail["type"] == "extra_forbidden" for detail in details) else None
     faults = tuple(_fault(detail, document) for detail in details)

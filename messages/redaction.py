@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from messages.asap.faults import shape
 from messages.codec import safe_field_name
+from messages.files.documents import plain_json
 
 _SEGMENT = re.compile(r"[A-Z][A-Z0-9]{1,2}")
 _FIELDS_MAX = 200
@@ -16,12 +17,13 @@ _FIELDS_MAX = 200
 
 def shapes_of(body: bytes) -> list[tuple[str, str]]:
     """Return each field with the shape of its value. For an ASAP file, return each segment with its number."""
+    size, body = len(body), plain_json(body)
     if body.startswith(b"TH"):
         return _segments(body)
     try:
         document = json.loads(body)
     except (ValueError, RecursionError):
-        return [("body", f"{len(body)} bytes, not JSON")]
+        return [("body", f"{size} bytes, not JSON")]
     found: list[tuple[str, str]] = []
     for pair in _shapes(document, ""):
         if len(found) == _FIELDS_MAX:

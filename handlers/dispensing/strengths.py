@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-import csv
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
+from handlers.dispensing.drugs import entry_digits
 from handlers.dispensing.forms import counted_in
 from handlers.dispensing.ingredients import factors, mme_of_unit
 from handlers.dispensing.products import completed
 from messages.errors import FieldFault, Invalid
-from messages.identifiers import NDC_DIGITS, is_digits
+from messages.files.tables import Layout, Row, Table
+from messages.identifiers import NDC_DIGITS
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 
 COLUMNS: Final = ("ndc", "ingredient", "strength")
+STRENGTHS: Final = Layout("a table of strengths", COLUMNS)
 _LEAST, _MOST = Decimal("0.000001"), Decimal(1_000_000)
 
 
@@ -25,13 +27,12 @@ def read_strengths(lines: Iterable[str], *, ndc_digits: int = NDC_DIGITS) -> dic
     Raises:
         Invalid: the header or a line is wrong. The error names the line and the column.
     """
-    rows = csv.reader(lines)
-    try:
-        if tuple(name.strip() for name in next(rows, [])) != COLUMNS:
-            raise _fault(1, "header", f"must be {','.join(COLUMNS)}")
-        return dict(_entry(row, rows.line_num, ndc_digits) for row in rows if row)
-    except csv.Error:
-        raise _fault(rows.line_num, "columns", "a column has no end; is a quotation mark closed?") from None
+    return strengths_of(Table(lines, [STRENGTHS]), ndc_digits=ndc_digits)
+
+
+def strengths_of(table: Table, *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:
+    """Do the same for a table with the layout ``STRENGTHS``."""
+    return dict(_entry(row, table.width, ndc_digits) for row in table)
 
 
 def with_strengths(known: Mapping[str, Drug], strengths: Mapping[str, Composition]) -> tuple[list[Drug], list[str]]:
@@ -60,12 +61,14 @@ def _merged(old: Composition, new: Composition) -> Composition:
     return old if is_same else Composition(new.ingredient, new.strength + per, old.form)
 
 
-def _entry(row: list[str], line: int, ndc_digits: int) -> tuple[str, Composition]:
-    if len(row) != len(COLUMNS):
-        raise _fault(line, "columns", f"must have {len(COLUMNS)} columns")
-    ndc, ingredient, strength = (cell.strip() for cell in row)
-    if not is_digits(ndc) or len(ndc) not in (ndc_digits, ndc_digits - PACKAGE_DIGITS):
-        raise _fault(line, "ndc", f"must have {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of a product")
+def _entry(row: Row, columns: int, ndc_digits: int) -> tuple[str, Composition]:
+    line, (typed_ndc, ingredient, strength), is_whole = row
+    if not is_whole:
+        raise _fault(line, "columns", f"must have {columns} columns")
+    ndc, ingredient = entry_digits(typed_ndc, ndc_digits), "_".join(ingredient.lower().split())
+    if ndc is None:
+        text = f"must have {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of a product"
+        raise _fault(line, "ndc", f"{text}; write hyphens, so that a spreadsheet keeps the zeros")
     if ingredient not in factors():
         raise _fault(line, "ingredient", f"must be one of {', '.join(sorted(factors()))}")
     amount = _amount(strength)

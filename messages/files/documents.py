@@ -2,14 +2,69 @@
 
 from __future__ import annotations
 
+import codecs
+import json
 import re
 import tomllib
 from typing import Any, Final
 
 from messages.errors import Malformed
-from messages.files.text import text_of
+from messages.files.archives import is_archive
+from messages.files.text import decode, text_of, without_utf_16
 
+_JSON_CAUSES: Final = {
+    "Illegal trailing comma": "remove the comma",
+    "Expecting property name": "a field name in straight double quotes is missing",
+    "Expecting ','": "a comma or a closing bracket is missing",
+    "Expecting ':'": "a colon is missing",
+    "Unterminated string": "the closing quotation mark is missing for the text",
+    "Invalid control": "a text has a line end or a tab",
+    "Invalid \\": "a backslash must be doubled",
+    "Extra data": "more follows after its end",
+}
 _TOML_PLACE: Final = re.compile(r"\((at line \d+, column \d+|at end of document)\)$")
+
+
+def plain_json(raw: bytes) -> bytes:
+    """Return JSON in UTF-8 without a byte order mark, as parsers need it. Damaged UTF-16 is left for them to refuse."""
+    if raw.isascii() and 0 not in raw[:2]:
+        return raw
+    try:
+        return decode(without_utf_16(raw).removeprefix(codecs.BOM_UTF8)).encode()
+    except Malformed:
+        return raw
+
+
+def not_json(raw: bytes) -> Malformed:
+    """Return the error for a body that a parser has refused, with the cause and its place."""
+    return Malformed(f"The body is not JSON: {_json_fault(raw)}.", field="body", code="not_json")
+
+
+def _json_fault(raw: bytes) -> str:
+    if is_archive(raw):
+        return "it is a ZIP or gzip file. Unpack it, or send gzip with the content encoding gzip"
+    try:
+        # The hook returns nothing and numbers become their lengths, so the parsed body needs no memory.
+        json.loads(text_of(raw), object_pairs_hook=lambda _: None, parse_int=len, parse_float=len)
+    except Malformed:
+        return "its UTF-16 text is damaged or cut off"
+    except RecursionError:
+        return "it is nested too deep"
+    except json.JSONDecodeError as error:
+        cause, at = _json_cause(error)
+        line, column = error.doc.count("\n", 0, at) + 1, at - error.doc.rfind("\n", 0, at)
+        return f"{cause} at line {line}, column {column}" if error.doc.strip() else "it is empty"
+    return "it is nested too deep, or has a number or a \\u escape that is not possible"
+
+
+def _json_cause(error: json.JSONDecodeError) -> tuple[str, int]:
+    before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
+    if not rest.strip():
+        return "it ends too early", error.pos
+    if before.endswith(",") and rest.startswith(("]", "}")):
+        return "remove the comma", len(before) - 1
+    causes = (text for start, text in _JSON_CAUSES.items() if error.msg.startswith(start))
+    return next(causes, "a value is missing, or lacks its straight double quotes"), error.pos
 
 
 def toml_of(raw: bytes) -> dict[str, Any]:

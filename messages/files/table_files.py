@@ -14,7 +14,7 @@ from messages.files.tables import Layout, Table
 from messages.files.text import lines_of
 from messages.files.workbooks import sheets_of
 
-_NOT_TABLES: Final = frozenset({".pdf", ".doc", ".docx", ".htm", ".html", ".md"})
+_TABLES: Final = ("", ".txt", ".csv", ".tsv", ".tab", ".psv", ".dat")
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +23,7 @@ class Part:
 
     name: str
     lines: Iterator[str]
+    is_sheet: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +37,7 @@ class FoundTable:
 
 @contextmanager
 def parts_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Part]]:
-    """Provide what may be a table in a seekable stream. Documents that explain an archive are left out.
+    """Provide what may be a table in a seekable stream. In an archive, a readme and other kinds of files are left out.
 
     Raises:
         Malformed: it is past a limit, encrypted or damaged. Damage may show only when the block reads.
@@ -49,8 +50,9 @@ def parts_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Part]]
         for name, stream in streams:
             if is_workbook(stream):
                 sheets = stack.enter_context(sheets_of(stream, limits))
-                parts += [Part(f"{name}, sheet {title}".removeprefix(", "), lines) for title, lines in sheets]
-            elif not _is_document(name):
+                prefix = f"{name}, sheet" if name else "sheet"
+                parts += [Part(f"{prefix} {title}", lines, is_sheet=True) for title, lines in sheets]
+            elif _may_be_table(name):
                 parts.append(Part(name, stack.enter_context(closing(lines_of(stream)))))
         if not parts:
             raise Malformed("It has no table: no .txt or .csv file, and no visible sheet with any text.")
@@ -84,6 +86,6 @@ def open_table(file: IO[bytes], layouts: Sequence[Layout], limits: ArchiveLimits
         yield FoundTable(table, name, tuple(name for name, _ in errors))
 
 
-def _is_document(name: str) -> bool:
+def _may_be_table(name: str) -> bool:
     path = PurePosixPath(name.lower())
-    return path.suffix in _NOT_TABLES or path.stem == "readme"
+    return path.suffix in _TABLES and path.stem != "readme"

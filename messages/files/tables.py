@@ -43,6 +43,10 @@ class Layout:
         return (*self.required, *self.optional)
 
 
+class NoHeader(Invalid):
+    """No line near the top names any required column, so this is not a table that we know."""
+
+
 class Row(NamedTuple):
     """The cells of a row in the order of ``Layout.columns``, without blanks around them.
 
@@ -161,7 +165,8 @@ def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
                 if header.found:
                     near.append(header)
     if not near:
-        raise fault(1, "header", f"is no header of {' or '.join(layout.name for layout in layouts)}")
+        error = fault(1, "header", f"is no header of {' or '.join(layout.name for layout in layouts)}")
+        raise NoHeader(error.text, faults=error.faults)
     best = max(near, key=lambda header: header.found)
     raise fault(best.line, "header", f"lacks {', '.join(best.missing)}, which {best.layout.name} must have")
 

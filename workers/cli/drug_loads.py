@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from http.client import HTTPException
 from importlib import metadata
-from io import BytesIO
-from pathlib import Path, PurePosixPath
+from io import SEEK_END, BytesIO
+from pathlib import Path
 from time import monotonic
 from typing import IO, Final
 from urllib.error import HTTPError
@@ -14,9 +14,12 @@ from urllib.request import Request, urlopen
 
 from handlers.dispensing.drug_changes import Loaded
 from handlers.dispensing.drugs import DrugFiles, Remark
+from handlers.dispensing.strengths import STRENGTHS, strengths_of
 from messages.errors import Malformed, Misconfigured, Permanent, Transient
-from messages.files.archives import ArchiveLimits, Member, members_of
-from messages.files.text import lines_of
+from messages.files.archives import ArchiveLimits
+from messages.files.table_files import open_table, parts_of
+from messages.files.tables import NoHeader
+from store.dispensing.drugs import Composition
 from workers.cli.files import read
 from workers.cli.output import Bar, hint, print_json, progress_bar, say
 from workers.settings.verified_tls import refuse_unverified_address
@@ -28,7 +31,6 @@ _DOWNLOAD_SECONDS_MAX: Final = 3600
 _BLOCK_BYTES: Final = 256 * 1024
 _LINES_A_STEP: Final = 5000
 _LISTED: Final = 10
-_TABLES: Final = ("", ".txt", ".csv", ".tsv")
 _KINDS: Final = {
     "left_out": "left out, so histories call them unknown",
     "doubtful": "doubtful",
@@ -105,29 +107,39 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
     Raises:
         Permanent: it is wrong. The error names the file, and the line if there is one.
     """
-    where = name
+    where, notes = name, []
     try:
-        with members_of(file, LIMITS) as members:
-            tables = [member for member in members if _is_table(member)]
-            if not tables:
-                raise Malformed("The archive has no .txt or .csv file. The FDA's text edition is ndctext.zip.")
-            for member in tables:
-                where = f"{name}, {member.name}" if member.name else name
-                with progress_bar(f"Reading {member.name or name}", member.size, quiet=quiet) as bar:
-                    files.read(_with_progress(member, bar), member.name or name)
+        size = file.seek(0, SEEK_END)
+        with parts_of(file, LIMITS) as parts, progress_bar(f"Reading {name}", size, quiet=quiet) as bar:
+            for part in parts:
+                where = f"{name}, {part.name}" if part.name else name
+                try:
+                    files.read(_with_progress(part.lines, file, bar), part.name or name)
+                except NoHeader:
+                    if len(parts) == 1 or not part.is_sheet:
+                        raise
+                    notes.append(where)
+            if len(notes) == len(parts):
+                where = name
+                raise Malformed("None of its sheets has the header of a table of drugs.")
     except Permanent as error:
         raise Permanent(f"{where}: {error.text} Nothing was loaded.", field=error.field) from None
+    for sheet in notes:
+        hint(f"warning: {sheet} is left out, because it has no header of a table of drugs.")
 
 
-def _is_table(member: Member) -> bool:
-    path = PurePosixPath(member.name.lower())
-    return path.suffix in _TABLES and path.stem != "readme"
+def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition]:
+    """Return the strengths in a file of any form."""
+    with open_table(BytesIO(read(path)), [STRENGTHS], LIMITS) as found:
+        for name in found.left_out:
+            hint(f"warning: {name} is left out, because it has no header of a table of strengths.")
+        return strengths_of(found.table, ndc_digits=ndc_digits)
 
 
-def _with_progress(member: Member, bar: Bar) -> Iterator[str]:
-    for number, line in enumerate(lines_of(member.stream)):
+def _with_progress(lines: Iterator[str], file: IO[bytes], bar: Bar) -> Iterator[str]:
+    for number, line in enumerate(lines):
         if number % _LINES_A_STEP == 0:
-            bar.move_to(member.stream.tell())
+            bar.move_to(file.tell())
         yield line
 
 

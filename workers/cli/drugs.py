@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from datetime import timedelta
-from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Annotated
@@ -14,16 +13,14 @@ from cyclopts import App, Parameter, validators
 from handlers.dispensing import drug_changes
 from handlers.dispensing.drugs import DrugFiles, entry_digits
 from handlers.dispensing.products import completed, read_schedule
-from handlers.dispensing.strengths import read_strengths, with_strengths
+from handlers.dispensing.strengths import with_strengths
 from handlers.dispensing.unknown_drugs import unknown_drugs
 from messages.errors import Permanent
-from messages.files.text import lines_of
 from messages.identifiers import normalise_ndc
 from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug, in_force
 from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings, store_to_change
-from workers.cli.drug_loads import download, print_report, read_file, read_stream
-from workers.cli.files import read
+from workers.cli.drug_loads import download, print_report, read_file, read_stream, read_strengths_file
 from workers.cli.output import hint, print_json, print_list, say
 from workers.factory import now
 from workers.local.example_drugs import add_examples
@@ -56,7 +53,7 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
 @app.command
 async def load(
     files: Annotated[
-        list[Path] | None, Parameter(help="ndctext.zip; or product.txt and package.txt; or CSV files.")
+        list[Path] | None, Parameter(help="ndctext.zip; or product.txt and package.txt; or CSV or Excel files.")
     ] = None,
     /,
     *,
@@ -142,7 +139,7 @@ async def unknown(
 
 
 async def strengths(
-    file: Annotated[Path, Parameter(help="A CSV file with the header ndc,ingredient,strength.")],
+    file: Annotated[Path, Parameter(help="A CSV or Excel file with the columns ndc, ingredient and strength.")],
     /,
     *,
     json: AsJson = False,
@@ -156,8 +153,7 @@ async def strengths(
     an update. The FDA's directory has the strengths already.
     """
     settings = site_settings()
-    lines = lines_of(BytesIO(read(file)))
-    given = read_strengths(lines, ndc_digits=settings.programme.ndc_digits)
+    given = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings) as store:
         entries = (await store.read(store_drugs.contents)).entries
         own = {  # the other packages follow their products

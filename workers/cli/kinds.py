@@ -14,6 +14,7 @@ from cyclopts import App, Parameter
 from messages.answer import Answer
 from messages.envelope import ASAP, JSON
 from messages.errors import BrokerAway
+from messages.files.archives import ArchiveLimits, only_file_of
 from messages.message import Message, kinds
 from messages.samples import sample_of
 from workers import specifications
@@ -164,6 +165,8 @@ async def publish(
     """
     settings, model = site_settings(), model_of(kind)
     body, own_id, answer = read(file), message_id or new_message_id(), None
+    if model.content_type == JSON:
+        body = only_file_of(body, ArchiveLimits(settings.file_bytes_max))
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
         try:
             if wait:

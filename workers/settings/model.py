@@ -15,14 +15,14 @@ from urllib.parse import SplitResult, urlsplit
 from zoneinfo import ZoneInfoNotFoundError
 
 from pydantic import Field, SecretStr, ValidationError, ValidationInfo, field_validator
-from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsConfigDict, TomlConfigSettingsSource
+from pydantic_settings import BaseSettings, InitSettingsSource, PydanticBaseSettingsSource, SettingsConfigDict
 
 from handlers.policy import Policy
 from messages.errors import Misconfigured
 from messages.message import Group
 from store.contract import is_postgres
 from store.operations.audit import Keys
-from workers.settings.sources import Variables, fault_text, settings_file
+from workers.settings.sources import Variables, fault_text, read_file, settings_file
 from workers.settings.verified_tls import refuse_unverified, refuse_unverified_address
 from workers.settings.web import WebSettings
 
@@ -318,7 +318,11 @@ class Settings(WebSettings):
         file_secret_settings: PydanticBaseSettingsSource,  # noqa: ARG003 - the library passes it
     ) -> tuple[PydanticBaseSettingsSource, ...]:
         """Return the sources: variables first, then the file."""
-        return init_settings, Variables(settings_cls), TomlConfigSettingsSource(settings_cls, settings_file())
+        return (
+            init_settings,
+            Variables(settings_cls),
+            InitSettingsSource(settings_cls, dict(read_file(settings_file()))),
+        )
 
     @property
     def machine(self) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import difflib
 import os
-import tomllib
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
@@ -12,7 +11,8 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic.fields import FieldInfo
 from pydantic_settings import EnvSettingsSource
 
-from messages.errors import Misconfigured
+from messages.errors import Malformed, Misconfigured
+from messages.files.documents import toml_of
 
 if TYPE_CHECKING:
     from pydantic_core import ErrorDetails
@@ -57,12 +57,11 @@ def read_file(file: Path) -> Mapping[str, Any]:
         Misconfigured: the file cannot be read or is not TOML. The text names the place.
     """
     try:
-        return tomllib.loads(file.read_text("utf-8")) if file.is_file() else {}
-    except (OSError, UnicodeDecodeError) as error:
-        raise Misconfigured(f"The settings file {file} cannot be read: {type(error).__name__}.") from None
-    except tomllib.TOMLDecodeError as error:
-        where = str(error).rpartition("(")[2].rstrip(")")  # the rest of the text may contain a value
-        raise Misconfigured(f"The settings file {file} is not TOML: {where}.") from None
+        return toml_of(file.read_bytes()) if file.is_file() else {}
+    except OSError as error:
+        raise Misconfigured(f"The settings file {file} cannot be read: {error.strerror}.") from None
+    except Malformed as error:
+        raise Misconfigured(f"The settings file {file} cannot be read. {error.text}") from None
 
 
 def origin(path: tuple[str, ...], file: Mapping[str, Any]) -> Origin:

@@ -14,6 +14,7 @@ from pydantic_core import from_json, to_json
 from handlers.secrets import Contents, Vault
 from messages.envelope import Envelope
 from messages.errors import Malformed
+from messages.files.documents import plain_json
 from messages.message import is_sealed, kinds, sealed_fields
 from store.contract import Store
 from store.messaging import sealings
@@ -73,7 +74,7 @@ class RequestSecrets:
 def _fields_of(body: bytes) -> dict[str, object]:
     """Return the fields of a JSON object. Any other body has none, and decoding it explains why."""
     try:
-        fields = from_json(body)
+        fields = from_json(plain_json(body))
     except ValueError:
         return {}
     return fields if isinstance(fields, dict) else {}
