@@ -16,11 +16,20 @@ _SEGMENTS: Final = ("PAT", "DSP", "PRE")
 
 def read_original(text: str) -> Original:
     """Return the fields of a record, which came in an ASAP file or as JSON."""
+    return _read(text, _SEGMENTS)
+
+
+def read_whole_original(text: str) -> Original:
+    """Return the fields of a record with those of AIR, which no report needs."""
+    return _read(text, (*_SEGMENTS, "AIR"))
+
+
+def _read(text: str, names: Sequence[str]) -> Original:
     if text.startswith("{"):
         return _fields_of_json(json.loads(text))
     separator = text[3:4]
     pieces = text.split(_terminator(text, f"DSP{separator}"))
-    segments = {piece[:3]: piece.split(separator) for piece in pieces if piece[:3] in _SEGMENTS}
+    segments = {piece[:3]: piece.split(separator) for piece in pieces if piece[:3] in names}
 
     def value(field: str) -> str:
         segment, position = _place_of(field)

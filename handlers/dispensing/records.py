@@ -27,6 +27,7 @@ from messages.asap.faults import Fault, Finding, Ledger, Subject, pharmacy_label
 from messages.asap.severities import CheckRules
 from messages.dispensation import DispensationRecordSubmitted, Dispenser
 from messages.errors import FieldFault
+from messages.files.text import text_of
 from messages.record_layout import to_segment, with_json_names
 from store.contract import as_text
 from store.dispensing import dispensations, dispensers, registrants, submissions
@@ -183,7 +184,7 @@ def _original(context: RecordContext) -> str:
     """Return the record as it was sent (rule 50); a packed one as it reads unpacked."""
     if context.envelope.content_encoding:
         return context.message.model_dump_json(exclude_none=True)
-    return context.envelope.body.decode()
+    return text_of(context.envelope.body).lstrip()
 
 
 async def _all_new(run: Sequence[CheckedRecord]) -> bool:

@@ -1,0 +1,56 @@
+"""Write a stored fill as a row of ``messages.fill_columns``, so that an import of the row gives the same history."""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from handlers.dispensing.originals import read_ingredients, read_whole_original
+from handlers.dispensing.register_checks import EXEMPT
+from messages.asap.values import iso_date
+from messages.fill_columns import AS_IS, COLUMNS, DATES, EXEMPTION, FIELDS, INGREDIENT_FIELDS, INGREDIENTS, FillRows
+from messages.identifiers import NPI_LENGTH, is_digits
+from store.contract import Row
+from store.dispensing.registrants import Registrant
+
+_IDENTIFYING: Final = ("prescription_number", "filled_on", "fill_number", "quantity", "partial_fill")
+_READER: Final = FillRows()
+
+
+def cells_of(row: Row, registrant: Registrant | None) -> list[str]:
+    """Return the cells of a fill in the order of ``COLUMNS``.
+
+    The row has the six columns that identify a record, and ``state``, ``marks`` and ``original``.
+    """
+    original = read_whole_original(row["original"])
+    cells = dict.fromkeys(COLUMNS, "") | {column: original(field) for column, field in FIELDS.items()}
+    cells |= {column: iso_date(cells[column]) or cells[column] for column in DATES}
+    cells |= {column: str(row[column]) for column in _IDENTIFYING}
+    cells |= _of_dispenser(row["dispenser"], registrant, cells)
+    cells["status"] = "new" if row["state"] == "active" else "void"
+    cells[EXEMPTION] = next((mark.removeprefix(EXEMPT) for mark in row["marks"].split() if mark.startswith(EXEMPT)), "")
+    ingredients = [
+        {name: value for name, field in INGREDIENT_FIELDS.items() if (value := one(field))}
+        for one in read_ingredients(row["original"])
+    ]
+    cells[INGREDIENTS] = json.dumps(ingredients) if ingredients else ""
+    if _READER.alters(list(cells.values())):
+        cells[AS_IS] = "true"
+    return list(cells.values())
+
+
+def _of_dispenser(number: str, registrant: Registrant | None, sent: dict[str, str]) -> dict[str, str]:
+    """Return the pharmacy as reports show it. A record in JSON has one of its own, which may be out of date."""
+    cells = {column: "" for column in sent if column.startswith("dispenser.")}
+    if registrant is not None:
+        cells |= {
+            "dispenser.dea": registrant.dea,
+            "dispenser.npi": registrant.npi,
+            "dispenser.name": registrant.name,
+            "dispenser.details.phone": registrant.phone,
+            "dispenser.details.address": registrant.address,
+        }
+    if number not in (cells["dispenser.dea"], cells["dispenser.npi"]):
+        kind = "dea" if not is_digits(number) else "npi" if len(number) == NPI_LENGTH else "ncpdp"
+        cells[f"dispenser.{kind}"] = number
+    return cells

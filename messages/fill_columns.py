@@ -1,0 +1,169 @@
+"""Define the columns of a table of fills, which ``pmp import`` reads and ``pmp export`` writes.
+
+A column has the name of its JSON field, such as ``patient.last_name``. A row becomes the segments of ASAP 5.0, so one reader
+checks fills from tables and from files.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import date
+from operator import itemgetter
+from types import MappingProxyType
+from typing import Final
+
+from messages.asap.dispensing import COMPOUND, NDC
+from messages.asap.table import table
+from messages.asap.values import Memo
+from messages.identifiers import NCPDP_LENGTH, NDC_DIGITS, is_digits
+from messages.record_layout import JSON_NAMES, VERSION
+from messages.typed import read_date
+
+INGREDIENTS: Final = "ingredients"
+"""The ingredients of a compound, as the JSON list that a record has."""
+EXEMPTION: Final = "exemption"
+"""Why the fill need not have been reported (rule 43), if the register cannot tell."""
+AS_IS: Final = "as_is"
+"""With ``true``, short numbers and codes are what the pharmacy reported, and no spreadsheet has cut their zeros."""
+
+FIELDS: Mapping[str, str] = MappingProxyType(
+    {column: field for field, column in JSON_NAMES.items() if not field.startswith("CDI")}
+)
+"""The ASAP field of each column that has one."""
+INGREDIENT_FIELDS: Mapping[str, str] = MappingProxyType(
+    {name.rpartition(".")[2]: field for field, name in JSON_NAMES.items() if field.startswith("CDI0")}
+)
+REQUIRED: Final = (
+    "prescription_number", "filled_on", "fill_number", "quantity", "days_supply", "product_id", "patient.last_name",
+    "patient.first_name", "patient.date_of_birth",
+)  # fmt: skip
+OPTIONAL: Final = (*(column for column in FIELDS if column not in REQUIRED), INGREDIENTS, EXEMPTION, AS_IS)
+COLUMNS: Final = (*REQUIRED, *OPTIONAL)
+STATUSES: Mapping[str, str] = MappingProxyType({"new": "00", "revise": "01", "void": "02"})
+
+SEPARATOR: Final = "\t"
+TERMINATOR: Final = "\n"
+
+_TABLE: Final = {field.name: field for fields in table(VERSION).values() for field in fields}
+DATES: Final = tuple(column for column, field in FIELDS.items() if _TABLE[field].type == "DT")
+_CODES: Final = tuple(column for column, field in FIELDS.items() if "01" in _TABLE[field].codes and field != "DSP01")
+_AT: Final = {column: place for place, column in enumerate(COLUMNS)}
+_CONTROLS: Final = dict.fromkeys((*range(32), 127), " ")
+_ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
+_LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
+_SHORT_ZIP_DIGITS: Final = (3, 4, 7, 8)
+_REMEDY: Final = f"Export the column as text. If the value is right, write true in the column {AS_IS}"
+
+
+class WrongCell(ValueError):
+    """A cell keeps its row out. The text names column and cause, and no value."""
+
+    def __init__(self, column: str, cause: str) -> None:
+        super().__init__(f"{column}: {cause}.")
+        self.column, self.cause = column, cause
+
+
+class FillRows:
+    """Turn the rows of one table into segments. ``read_day`` reads its dates, and raises ValueError if it cannot."""
+
+    def __init__(self, read_day: Callable[[str], date] = read_date, ndc_digits: int = NDC_DIGITS) -> None:
+        self._read_day, self._ndc_digits = read_day, ndc_digits
+        self._days = Memo(self._asap_day)
+        self._date_places, self._code_places = [_AT[name] for name in DATES], [_AT[name] for name in _CODES]
+        self._segments = {name: _picker(name) for name in ("PHA", "PAT", "DSP", "PRE", "AIR")}
+
+    def text_of(self, row: Sequence[str]) -> str:
+        """Return PHA, PAT, DSP, PRE, CDI and AIR of a row whose cells are in the order of ``COLUMNS``.
+
+        Raises:
+            WrongCell: a spreadsheet has damaged a number, or the ingredients cannot be read.
+        """
+        cells = [*row, ""]  # the last stands for ASAP fields without a column
+        if not "".join(cells).isprintable():
+            cells = [cell.translate(_CONTROLS) for cell in cells]
+        status, ingredients = cells[_AT["status"]], cells[_AT[INGREDIENTS]]
+        cells[_AT["status"]] = STATUSES.get(status.lower() or "new") or status.zfill(2)
+        cells[_AT["product_qualifier"]] = cells[_AT["product_qualifier"]] or (COMPOUND if ingredients else NDC)
+        for place in self._date_places:
+            if cells[place]:
+                cells[place] = self._days[cells[place]]
+        is_as_is = cells[_AT[AS_IS]].lower() == "true"
+        if not is_as_is:
+            for place in self._code_places:
+                if len(cells[place]) == 1:
+                    cells[place] = _code(cells[place])
+            self._check_numbers(cells)
+        *texts, air = (
+            f"{name}{SEPARATOR}{SEPARATOR.join(pick(cells)).rstrip(SEPARATOR)}" for name, pick in self._segments.items()
+        )
+        if ingredients:
+            texts += _ingredients(ingredients, is_as_is=is_as_is)
+        return TERMINATOR.join(texts if air == f"AIR{SEPARATOR}" else (*texts, air))
+
+    def alters(self, row: Sequence[str]) -> bool:
+        """Return whether a row needs ``as_is`` to be read as it is."""
+        cells = list(row)
+        cells[_AT[AS_IS]] = "true"
+        try:
+            return self.text_of(row) != self.text_of(cells)
+        except WrongCell:
+            return True
+
+    def _asap_day(self, text: str) -> str:
+        """Return CCYYMMDD. What is no date stays, and the checks of the record judge it."""
+        try:
+            return self._read_day(text).isoformat().replace("-", "")
+        except ValueError:
+            return text
+
+    def _check_numbers(self, cells: Sequence[str]) -> None:
+        for column in _LONG_NUMBERS:
+            if "E+" in cells[_AT[column]] and _ROUNDED.fullmatch(cells[_AT[column]]):
+                raise WrongCell(column, f"a spreadsheet has rounded this number. {_REMEDY}")
+        product, zip_code, ncpdp = (cells[_AT[name]] for name in ("product_id", "patient.zip", "dispenser.ncpdp"))
+        if len(product) < self._ndc_digits and is_digits(product) and cells[_AT["product_qualifier"]] == NDC:
+            raise _lost_zeros("product_id")
+        if len(zip_code) in _SHORT_ZIP_DIGITS and is_digits(zip_code) and _is_at_home(cells[_AT["patient.country"]]):
+            raise _lost_zeros("patient.zip")
+        if len(ncpdp) < NCPDP_LENGTH and is_digits(ncpdp):
+            raise _lost_zeros("dispenser.ncpdp")
+
+
+def _picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]:
+    return itemgetter(*(_AT.get(JSON_NAMES.get(field.name, ""), len(COLUMNS)) for field in table(VERSION)[segment]))
+
+
+def _code(text: str) -> str:
+    """Return a code with its leading zero. Unlike a number, it can mean nothing else."""
+    return text.zfill(2) if is_digits(text) else text
+
+
+def _is_at_home(country: str) -> bool:
+    return country.upper() in ("", "US", "USA")
+
+
+def _lost_zeros(column: str) -> WrongCell:
+    return WrongCell(column, f"has too few digits, so its leading zeros may be lost. {_REMEDY}")
+
+
+def _ingredients(cell: str, *, is_as_is: bool) -> Iterator[str]:
+    wrong = WrongCell(INGREDIENTS, 'must be a JSON list like [{"product_id": "00406055262", "quantity": "2.5"}]')
+    try:
+        ingredients = json.loads(cell, parse_int=str, parse_float=str)
+    except (ValueError, RecursionError):
+        raise wrong from None
+    if not isinstance(ingredients, list):
+        raise wrong
+    for number, given in enumerate(ingredients, start=1):
+        if not isinstance(given, dict) or given.keys() - INGREDIENT_FIELDS.keys():
+            raise wrong
+        if not all(isinstance(value, str | None) for value in given.values()):
+            raise wrong
+        values = {name: (given.get(name) or "").translate(_CONTROLS) for name in INGREDIENT_FIELDS}
+        values["number"] = values["number"] or str(number)
+        values["product_qualifier"] = values["product_qualifier"] or NDC
+        if not is_as_is:
+            values |= {name: _code(values[name]) for name in ("product_qualifier", "dosage_units", "schedule")}
+        yield SEPARATOR.join(("CDI", *values.values())).rstrip(SEPARATOR)
