@@ -154,6 +154,11 @@ class Policy(BaseModel):
         5, ge=1, le=10, description="Attempts to handle a message that fails. Then it is a dead letter."
     )
     state: str = Field("CT", description="The state whose holidays are not business days (rules 40 and 72).")
+    begins_on: Annotated[date, Field(ge=date(1970, 1, 1), le=date(2199, 12, 31))] | None = Field(
+        None,
+        description="The first day of duty after a switch from another system, such as 2027-03-01. Nothing earlier is late "
+        "or missed, and until then sweeps send no e-mail to users or pharmacies.",
+    )
     closing_days: frozenset[date] = Field(frozenset(), description="Further days on which the program is closed.")
     help_desk_opens: time = Field(
         time(8), description="When the help desk opens, in the time zone of the program (rule 72)."
@@ -311,6 +316,11 @@ class Policy(BaseModel):
             raise ValueError("; ".join(faults))
         return given
 
+    @field_validator("begins_on", mode="before")
+    @classmethod
+    def _empty_is_no_day(cls, given: object) -> object:
+        return None if given == "" else given
+
     @field_validator("asap_versions")
     @classmethod
     def _versions_are_known(cls, given: frozenset[str]) -> frozenset[str]:
@@ -343,6 +353,11 @@ class Policy(BaseModel):
         """The name of the state, such as Connecticut."""
         names = self.holidays.subdivisions_aliases
         return next((name for name, code in names.items() if code == self.state), self.state)
+
+    @property
+    def first_day(self) -> date:
+        """The first day of duty. Without one, every day has its duties."""
+        return self.begins_on or date.min
 
     def day_begins(self, day: date) -> datetime:
         """Return the moment when a calendar day begins in the programme's time zone."""

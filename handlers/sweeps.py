@@ -4,6 +4,8 @@
 * ``@every(minutes=5)`` does the same every few minutes. The function finds everything that is due, so a missed run loses nothing.
 * ``ChoreSweep`` deletes old rows once a day, in many short transactions.
 
+Before the first day of duty, only sweeps with ``is_for_staff`` send e-mails. The others do their work in silence.
+
 The name of the function is the name of the sweep. Its docstring appears in ``docs/reference/jobs.md``.
 """
 
@@ -33,6 +35,7 @@ class Sweep:
     name: str
     at: time
     notices: Notices
+    is_for_staff: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +45,7 @@ class IntervalSweep:
     name: str
     every: timedelta
     notices: Notices
+    is_for_staff: bool = False
 
     def slot(self, moment: datetime) -> datetime:
         """Return the beginning of the interval of a moment. It is the same on every machine."""
@@ -60,22 +64,27 @@ class ChoreSweep:
 AnySweep = Sweep | IntervalSweep | ChoreSweep
 
 
-def daily(at: str) -> Callable[[Notices], Sweep]:
+def daily(at: str, *, is_for_staff: bool = False) -> Callable[[Notices], Sweep]:
     """Run the function once a day at this time, in the programme's time zone."""
-    return lambda notices: Sweep(notices.__name__, time.fromisoformat(at), notices)
+    return lambda notices: Sweep(notices.__name__, time.fromisoformat(at), notices, is_for_staff)
 
 
-def every(*, minutes: int) -> Callable[[Notices], IntervalSweep]:
+def every(*, minutes: int, is_for_staff: bool = False) -> Callable[[Notices], IntervalSweep]:
     """Run the function every few minutes."""
-    return lambda notices: IntervalSweep(notices.__name__, timedelta(minutes=minutes), notices)
+    return lambda notices: IntervalSweep(notices.__name__, timedelta(minutes=minutes), notices, is_for_staff)
 
 
 async def pages_of(sweep: Sweep | IntervalSweep, context: Context) -> AsyncIterator[Sequence[OutgoingMessage]]:
     """Run a sweep. Yield what it sends, a page at a time; the last page may be empty."""
-    async for _ in sweep.notices(context):
+    is_silent = context.today < context.policy.first_day and not sweep.is_for_staff
+
+    def take_page() -> Sequence[OutgoingMessage]:
         page, context.outgoing = context.outgoing, []
-        yield page
-    yield context.outgoing
+        return [one for one in page if one.channel != "mail"] if is_silent else page
+
+    async for _ in sweep.notices(context):
+        yield take_page()
+    yield take_page()
 
 
 @cache

@@ -43,6 +43,13 @@ def covered_with(kind: DispenserKind, covered_to: date, periods: Iterable[Period
     return covered_to
 
 
+def owed_after(covered_to: date, today: date, policy: Policy) -> date:
+    """Return the day after which a dispenser must report. Once duties have begun, no day before the first one is missing."""
+    if covered_to < policy.first_day <= today:
+        return policy.first_day - timedelta(days=1)
+    return covered_to
+
+
 def cover_due_on(kind: DispenserKind, covered_to: date, policy: Policy) -> date:
     """Return by when a dispenser that has reported up to a day must report again (rules 41, 42).
 
@@ -108,9 +115,9 @@ def overdue_of(one: OverdueDispenser, today: date, policy: Policy) -> Overdue | 
     must report up to its last day.
     """
     exempt = [period for period in one.exemptions if period[0] <= today]
-    if any(ends >= today for _, ends in exempt):
+    if today < policy.first_day or any(ends >= today for _, ends in exempt):
         return None
-    covered_to = covered_with(one.kind, one.covered_to, [*one.zero_periods, *exempt], policy)
+    covered_to = covered_with(one.kind, owed_after(one.covered_to, today, policy), [*one.zero_periods, *exempt], policy)
     due = cover_due_on(one.kind, covered_to, policy)
     if due >= today or (one.closed_on is not None and one.closed_on <= covered_to):
         return None

@@ -27,7 +27,10 @@ async def dispensers_overdue(context: DigestContext) -> Rows:
 async def errors_uncorrected(context: DigestContext) -> Rows:
     """Return submissions whose records in error were reminded of in vain (rule 47)."""
     last = context.today - timedelta(days=context.policy.error_reminder_days + 1)
-    pages = submissions.uncorrected(context.tx, reported_from=last - timedelta(days=_LISTED_DAYS), reported_to=last)
+    first = last - timedelta(days=_LISTED_DAYS)
+    if begins_on := context.policy.begins_on:  # Nobody was reminded of earlier files.
+        first = max(first, begins_on - timedelta(days=context.policy.error_reminder_days))
+    pages = submissions.uncorrected(context.tx, reported_from=first, reported_to=last)
     return await rows_of(
         pages,
         lambda one: (

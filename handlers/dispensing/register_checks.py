@@ -194,7 +194,7 @@ class RegisterChecks:
 
     def _check_day(self, kind: DispenserKind, dispensed_on: str) -> tuple[Finding, ...]:
         day = date.fromisoformat(dispensed_on)
-        if day >= self._today:
+        if not self._policy.first_day <= day < self._today:
             return NO_FINDINGS
         due = due_on(kind, day, self._policy)
         if self._today <= due:

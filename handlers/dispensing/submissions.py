@@ -13,7 +13,7 @@ from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.apply_checks import CheckedSubmission
-from handlers.dispensing.deadlines import covered_with, report_of
+from handlers.dispensing.deadlines import covered_with, owed_after, report_of
 from handlers.dispensing.json_records import read_list
 from handlers.dispensing.parsing import ReadSubmission, read_file
 from handlers.dispensing.register_checks import (
@@ -255,9 +255,8 @@ async def _reports(
     for name, known in idle.items():
         covers = made_on
         if known.kind != "veterinarian":
-            covers = covered_with(
-                known.kind, date.fromisoformat(known.covered_to), periods.get(name, ()), context.policy
-            )
+            covered_to = owed_after(date.fromisoformat(known.covered_to), context.today, context.policy)
+            covers = covered_with(known.kind, covered_to, periods.get(name, ()), context.policy)
         reports.append(Report(name, covers.isoformat(), context.received_on.isoformat()))
     return reports
 

@@ -13,7 +13,7 @@ from store.help_desk.ticket_targets import TargetNotice, take_due_notices
 from store.messaging import dead_letters
 
 
-@every(minutes=5)
+@every(minutes=5, is_for_staff=True)
 async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     """Open a misconduct case if a sender keeps sending messages that it may not send (rules 25, 61)."""
     since, least = context.policy.day_begins(context.today), context.policy.authorisation_failures_max
@@ -23,7 +23,7 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     yield
 
 
-@every(minutes=1)
+@every(minutes=1, is_for_staff=True)
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
     """Tell administrators, and for critical tickets the person on call, when a target is near or missed."""
     programme = context.programme

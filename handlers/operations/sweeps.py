@@ -16,7 +16,7 @@ from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
 
 
-@daily("07:00")
+@daily("07:00", is_for_staff=True)
 async def administrators_digest(context: Context) -> AsyncIterator[None]:
     """E-mail the administrators what waits for them, what is late and what failed (rule 11)."""
     parts: list[JsonValue] = []
@@ -85,7 +85,7 @@ _SOLVED_BY_STARTING = frozenset(
 )
 
 
-@every(minutes=1)
+@every(minutes=1, is_for_staff=True)
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """E-mail the operators on call what needs them at once."""
     people = context.programme.operators_on_call

@@ -115,7 +115,7 @@ class Requirement:
 
 def expires_on(state_since: datetime, policy: Policy) -> date:
     """Return the day on which a registration expires if its state stays the same (rule 12)."""
-    return policy.local_date(state_since) + timedelta(days=policy.registration_expiry_days)
+    return max(policy.local_date(state_since), policy.first_day) + timedelta(days=policy.registration_expiry_days)
 
 
 def missing(facts: Facts, role: Role) -> tuple[Requirement, ...]:

@@ -51,7 +51,8 @@ async def _remind_or_expire(context: Context, registration_id: str) -> None:
     if registration is None or STEPS["time_is_up"][registration.state] != "possible":
         return
     policy = context.policy
-    since = policy.local_date(registration.state_since)
+    # Nobody is reminded before the first day of duty, so that time does not count.
+    since = max(policy.local_date(registration.state_since), policy.first_day)
     days = (context.today - since).days
     role = context.programme.roles.named(registration.role)
     wanted = wanted_of_applicant(await facts_of(context.tx, registration), role)
@@ -93,7 +94,7 @@ def _remind(context: Context, registration: Registration, wanted: list[str], exp
 async def unregistered_prescribers(context: Context) -> AsyncIterator[None]:
     """Remind holders of a CSP registration to register, if the program wants this (rule 5)."""
     today = context.today
-    if not context.policy.invite_unregistered:
+    if not context.policy.invite_unregistered or today < context.policy.first_day:
         return
     long_ago = today - timedelta(days=context.policy.invitation_days)
     async for page in credentials.unregistered_holders(context.tx, today):

@@ -39,7 +39,7 @@ Reviewed = dict[Pair, set[str]]
 
 def numbers_of(policy: Policy) -> str:
     """Return the policy's numbers that the rows depend on, as text. If it changes, every patient is counted again."""
-    return rules_of(policy) + policy.model_dump_json(
+    return rules_of(policy) + str(policy.begins_on or "") + policy.model_dump_json(
         include={
             "review_supply_days_max", "review_window_days", "review_days", "review_days_schedule_v", "review_reminder_days",
             "treatment_gap_days", "treatment_prolonged_days", "alert_window_days", "alert_prescribers", "alert_dispensers",

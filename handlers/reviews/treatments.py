@@ -47,8 +47,10 @@ def earliest_days(days: Iterable[tuple[K, str]]) -> dict[K, str]:
 def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Policy) -> Treatment:
     """Return the course that one record makes alone (rule 54). ``with_reviews`` then adds the reviews.
 
-    A prescription for more than 72 hours is missed until a review in time is found (rule 51).
+    A prescription for more than 72 hours is missed until a review in time is found (rule 51), unless it was written before
+    the first day of duty.
     """
+    needs_review = record.days_supply > policy.review_supply_days_max and record.written_on >= _first_day(policy)
     filled_on = record.filled_on
     supply_ends_on = plus(filled_on, max(record.days_supply - 1, 0))
     return Treatment(
@@ -63,8 +65,12 @@ def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Pol
         int(schedule == "V"),
         None,
         None,
-        record.written_on if record.days_supply > policy.review_supply_days_max else "",
+        record.written_on if needs_review else "",
     )
+
+
+def _first_day(policy: Policy) -> str:
+    return policy.begins_on.isoformat() if policy.begins_on else ""
 
 
 def join(courses: Iterable[Treatment]) -> list[Treatment]:
@@ -107,7 +113,8 @@ def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy
     """Return the course with its last review, the day when the next one is due, and what was missed (rules 51-53, 55).
 
     A review counts from the window before the first prescription to the end of the course. A course without a duty, or one that
-    ends before the first reminder, has no next review.
+    ends before the first reminder, has no next review. No review is due before the first day of duty, and a course that began
+    earlier counts from that day if it has no review.
     """
     last, missed = course.reviewed_on, course.missed
     for day in reviewed_on:
@@ -120,9 +127,10 @@ def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy
     if last and last < min(plus(course.prescribed_on, -policy.review_window_days), course.began_on):
         last = None
     due: str | None = None
-    if is_continuous(course) or is_prolonged(course, policy):
+    first_day = _first_day(policy)
+    if course.ends_on >= first_day and (is_continuous(course) or is_prolonged(course, policy)):
         days = policy.review_days_schedule_v if course.is_schedule_v_only else policy.review_days
-        due = plus(last or course.began_on, days)
+        due = max(plus(last or max(course.began_on, first_day), days), first_day)
         if plus(due, -max(policy.review_reminder_days or (0,))) > course.ends_on:
             due = None
     found = last, due, missed

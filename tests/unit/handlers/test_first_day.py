@@ -1,0 +1,118 @@
+"""Nothing before the first day of duty is late or missed, and from that day on everything counts."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, date, datetime, timedelta
+
+import pytest
+
+from handlers.policy import Policy
+from handlers.reviews.projection import numbers_of
+from handlers.reviews.treatments import with_reviews
+from handlers.sweeps import ChoreSweep, sweeps
+from messages.dispensation import DispensationZeroReported
+from store.dispensing import dispensers
+from store.reviews import treatments
+from store.reviews.treatments import Treatment
+from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, load_drugs, register
+from tests.unit.handlers.bench import Bench, example_programme
+from workers.factory import open_store
+from workers.scheduling.projection import TreatmentsProjection
+from workers.settings import load_settings
+
+FIRST_DAY, DAY = date(2026, 6, 23), timedelta(days=1)  # a Tuesday
+
+
+@pytest.fixture
+async def state(store_url):
+    """A pharmacy that was registered on June 15, in each store."""
+    async with open_store(load_settings(store=store_url)) as store:
+        bench = Bench(store, example_programme(begins_on=FIRST_DAY))
+        await register(bench)
+        yield bench
+
+
+def on(day):
+    return datetime(2026, 6, day, 15, tzinfo=UTC)
+
+
+async def missed_reviews(bench):
+    projection = TreatmentsProjection(bench.store, bench.programme, lambda: bench.now, "test")
+    while not await projection.is_done():
+        await projection.run_once()
+    return await bench.store.read(lambda tx: treatments.missed_counts(tx, from_on=date.min, to_on=date.max))
+
+
+async def overdue_notices(bench, *days):
+    sent = [one for day in days for one in await bench.sweep(date(2026, 6, day), "overdue_dispensers")]
+    return [(one.facts["missing_from"], one.facts["due_on"]) for one in sent]
+
+
+async def test_a_fill_of_the_first_day_has_all_its_duties_and_an_earlier_one_has_none(state):
+    await load_drugs(state)
+    state.now = on(29)
+    before = dispensing("1", DSP03="20260622", DSP05="20260622")
+    written_before = dispensing("2", DSP03="20260621", DSP05="20260626")
+    first = dispensing("3", DSP03="20260623", DSP05="20260623")
+    report = await hand_in(state, file("T1", before, written_before, first, created_at=on(28)))
+    assert faults(report) == [("R31", "warning", "3")]
+    assert await missed_reviews(state) == {"AB1234563": 1}
+
+    state.programme = replace(state.programme, policy=Policy())
+    assert await missed_reviews(state) == {"AB1234563": 3}
+
+
+async def test_the_first_missing_day_is_the_first_day(state):
+    assert await overdue_notices(state, *range(16, 25)) == []
+    assert await overdue_notices(state, 25) == [("2026-06-23", "2026-06-24")]
+
+
+async def test_a_zero_report_of_the_first_day_leaves_no_gap(state):
+    state.now = on(24)
+    await state.send(DispensationZeroReported(dispenser="AB1234563", from_on=FIRST_DAY, to_on=FIRST_DAY))
+    assert (await state.store.read(lambda tx: dispensers.get(tx, "AB1234563"))).covered_to == "2026-06-23"
+    assert await overdue_notices(state, 25, 26) == [("2026-06-24", "2026-06-25")]
+
+
+async def test_sweeps_write_only_to_staff_before_the_first_day(state):
+    state.now = on(15) - 85 * DAY  # The password expires on June 20.
+    await state.open_account()
+    await state.register("REG-2", email="waiting@example.org")
+    state.now = on(18)
+    await hand_in(state, file("T1", dispensing(PAT18="")))
+    await state.register("REG-3", email="complete@example.org")
+    await state.complete("REG-3")
+
+    async def notices(*days):
+        names = [name for name, sweep in sweeps().items() if not isinstance(sweep, ChoreSweep)]
+        return {one.name for day in days for name in names for one in await state.sweep(day, name)}
+
+    assert await notices(FIRST_DAY - 4 * DAY, FIRST_DAY - DAY) == {"administrators.digest"}
+    assert await notices(FIRST_DAY) == {
+        "administrators.digest",
+        "account.password_expired",
+        "submission.error_reminder",
+    }
+
+
+@pytest.mark.parametrize(
+    ("reviews", "ends_on", "due_on"),
+    [
+        ((), "2026-12-31", "2026-09-21"),
+        (("2026-06-01",), "2026-12-31", "2026-08-30"),
+        (("2025-02-01",), "2026-12-31", "2026-06-23"),
+        (("2025-02-01",), "2026-06-22", None),
+    ],
+)
+def test_the_next_review_of_a_running_treatment(reviews, ends_on, due_on):
+    course = Treatment("p", "d", "2025-01-01", "2025-01-01", "2026-05-01", ends_on, ends_on, 17, 0, None, None, "")
+    assert with_reviews(course, reviews, Policy(begins_on=FIRST_DAY)).due_on == due_on
+
+
+@pytest.mark.parametrize(("text", "day"), [("", None), ("2026-06-23", FIRST_DAY)])
+def test_the_setting(monkeypatch, text, day):
+    monkeypatch.setenv("PMP_PROGRAMME__BEGINS_ON", text)
+    policy = load_settings().programme
+    assert policy.begins_on == day
+    assert (numbers_of(policy) == numbers_of(Policy())) == (day is None)
