@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 JSON = "application/json"
 ASAP = "text/x-asap"
+BYTES = "application/octet-stream"
+"""The HTTP entrance takes this for the type of the kind, because generated clients know no other type for a file."""
 UNKNOWN_SENDER = "unknown sender"
 """The sender of messages without ``user_id``. Only ``user_id`` is certain, because RabbitMQ checks it."""
 MESSAGE_ID_BYTES_MAX = 255

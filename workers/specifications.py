@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from functools import cache
 from importlib.metadata import version
@@ -11,7 +12,7 @@ from pydantic import BaseModel, create_model
 from pydantic.json_schema import models_json_schema
 
 from messages.answer import Answer
-from messages.envelope import ASAP, JSON
+from messages.envelope import ASAP, BYTES, JSON
 from messages.events import events
 from messages.history_report import HistoryAnswer
 from messages.list import ListPage
@@ -40,6 +41,12 @@ _PROBLEM: Document = {
 }
 
 
+_FILE: Document = {
+    BYTES: {"schema": {"type": "string", "format": "binary", "description": f"An ASAP file. {ASAP} is accepted too."}}
+}
+"""Generators know this media type, but not that of ASAP."""
+
+
 def openapi() -> Document:
     """Return the OpenAPI description of the HTTP entrance."""
     return {
@@ -48,10 +55,10 @@ def openapi() -> Document:
         "x-portal-pages": _portal_pages(),
         "security": [{"broker_user": []}],
         "paths": {f"/messages/{kind}": {"post": _operation(model)} for kind, model in kinds().items()}
-        | {"/answers/{key}": {"get": _answer_operation()}},
+        | {"/messages/{kind}": {"post": _check_operation()}, "/answers/{key}": {"get": _answer_operation()}},
         "components": {
             "securitySchemes": {"broker_user": {"type": "http", "scheme": "basic"}},
-            "parameters": {"Key": _key("header", "Idempotency-Key"), "Wait": _wait()},
+            "parameters": {"Key": _key("header", "Idempotency-Key"), "Wait": _wait(), "FileName": _file_name()},
             "responses": _responses(),
             "schemas": _schemas(plain_secrets=True) | {"Problem": _PROBLEM} | _typed_problems(),
         },
@@ -71,6 +78,7 @@ def _responses() -> Document:
         "Done": {"description": "The message took effect.", "content": answer},
         "Later": {
             "description": "RabbitMQ has the message. Its result comes later, at the address in Location.",
+            "headers": {"Location": {"description": "Where to get the answer.", "schema": {"type": "string"}}},
             "content": answer,
         },
         "Problem": {"description": "The message was not accepted.", "content": problem},
@@ -85,14 +93,15 @@ _RESPONSES: Document = {
 
 def _operation(model: type[Message]) -> Document:
     body: Document = {JSON: {"schema": {"$ref": _REFERENCE.format(model=model.__name__)}}}
+    parameters = ["Key", "Wait"]
     if model.content_type == ASAP:
-        body = {ASAP: {"schema": {"type": "string", "description": "An ASAP file."}}}
+        body, parameters = _FILE, [*parameters, "FileName"]
     return {
         "operationId": model.kind,
         "summary": _summary(model),
         "description": _about_results(model),
         "tags": [model.family],
-        "parameters": [{"$ref": "#/components/parameters/Key"}, {"$ref": "#/components/parameters/Wait"}],
+        "parameters": [{"$ref": f"#/components/parameters/{name}"} for name in parameters],
         "requestBody": {"required": True, "content": body},
         "responses": _RESPONSES | _typed_responses(model),
         **_sealed_extension(model),
@@ -162,6 +171,24 @@ def _reference(name: str) -> Document:
     return {"$ref": _REFERENCE.format(model=name)}
 
 
+def _check_operation() -> Document:
+    any_object = {JSON: {"schema": {"type": "object"}}}
+    return {
+        "operationId": "check",
+        "summary": "Check a message or file without sending it.",
+        "security": [],
+        "parameters": [
+            {"name": "kind", "in": "path", "required": True, "schema": {"type": "string"}},
+            {"name": "check", "in": "query", "required": True, "schema": {"const": "only"}},
+        ],
+        "requestBody": {"required": True, "content": {BYTES: {"schema": {"type": "string", "format": "binary"}}}},
+        "responses": {
+            "200": {"description": "The fields are correct, or this is the report on the file.", "content": any_object},
+            "default": _RESPONSES["default"],
+        },
+    }
+
+
 def _answer_operation() -> Document:
     return {
         "operationId": "answer",
@@ -182,6 +209,11 @@ def _key(place: str, name: str) -> Document:
 def _wait() -> Document:
     about = "How many seconds to wait for the result, such as wait=30. Default: 10. At most 60."
     return {"name": "Prefer", "in": "header", "description": about, "schema": {"type": "string"}}
+
+
+def _file_name() -> Document:
+    about = 'The name to use in reports, as in attachment; filename="monday.dat".'
+    return {"name": "Content-Disposition", "in": "header", "description": about, "schema": {"type": "string"}}
 
 
 def asyncapi() -> Document:
@@ -291,6 +323,7 @@ def _schemas(*, plain_secrets: bool) -> Document:
         if "__" in key:  # Two modules have a class of this name, and generators name their classes after the titles.
             schema["title"] = class_prefix(key.split("__")[-2]) + schema["title"]
         for name, field in schema.get("properties", {}).items():
+            _describe_default(field)
             if plain_secrets and field.get("writeOnly"):
                 schema["properties"][name] = {
                     "type": "string",
@@ -298,3 +331,9 @@ def _schemas(*, plain_secrets: bool) -> Document:
                     "description": "In plain text, or sealed.",
                 }
     return schemas
+
+
+def _describe_default(field: Document) -> None:
+    """Move a field's default into its description, because openapi-typescript makes a field with a default required."""
+    if (default := field.pop("default", None)) not in (None, []):
+        field["description"] = f"{field.get('description', '')} Default: {json.dumps(default)}.".lstrip()

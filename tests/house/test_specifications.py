@@ -25,7 +25,10 @@ def test_openapi_is_valid_and_describes_every_kind() -> None:
     """A program can generate a client from it."""
     document = openapi()
     validate(document)
-    assert {f"/messages/{kind}" for kind in kinds()} == document["paths"].keys() - {"/answers/{key}"}
+    assert {f"/messages/{kind}" for kind in kinds()} == document["paths"].keys() - {
+        "/answers/{key}",
+        "/messages/{kind}",
+    }
 
 
 def test_every_reference_in_asyncapi_leads_somewhere() -> None:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from email.message import Message as Headers
 from pathlib import Path
 from typing import Any
-from urllib.parse import unquote, urlsplit
+from urllib.parse import unquote, urljoin, urlsplit
 
 import pytest
 from pydantic import SecretStr
@@ -166,6 +166,18 @@ async def test_a_file_with_its_name_and_gzip(client: Client, site: Site) -> None
     )
     assert (sent.status, sent.body["status"]) == (200, "accepted")
     assert site.counted.rows("SELECT file_name FROM submissions") == [("monday.dat",)]
+
+
+async def test_the_location_of_any_key_leads_to_its_answer(client, site):
+    keys = ["Store #12 monday", "a?b", "50%25", "a/../b", "..", '""quoted""']
+    locations = []
+    for number, key in enumerate(keys):
+        body = example_ticket(f"t{number}").model_dump_json().encode()
+        later = await client.send("/messages/ticket.opened", body, key=key, Prefer="wait=0")
+        locations.append(urljoin("/messages/ticket.opened", later.headers["location"]))
+    await site.start()
+    await client.send("/messages/ticket.opened", example_ticket("last").model_dump_json().encode(), key="last")
+    assert [(await client.send(one)).body["message_id"] for one in locations] == [*keys[:-1], '"quoted"']
 
 
 async def test_a_pharmacy_corrects_one_record(client: Client, site: Site) -> None:

@@ -13,6 +13,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from email.message import Message as Headers
 from functools import partial
+from urllib.parse import quote
 
 from pydantic import JsonValue
 from starlette.applications import Starlette
@@ -27,7 +28,7 @@ from messages.answer import Answer
 from messages.asap.reader import check_file
 from messages.codec import Limits, decode
 from messages.dispensation import DispensationFileSubmitted
-from messages.envelope import MESSAGE_ID_BYTES_MAX, Envelope
+from messages.envelope import BYTES, MESSAGE_ID_BYTES_MAX, Envelope
 from messages.errors import Invalid, Malformed, Misconfigured, Permanent, PmpError, Transient, UnknownKind
 from messages.message import Message, kinds
 from store.contract import Store
@@ -123,9 +124,12 @@ class Entrance:
 
     async def _read(self, request: Request, model: type[Message], sender: str, key: str, most: int) -> RequestSecrets:
         """Read the body. It may have passwords: the connection is encrypted, or does not leave this machine."""
+        content_type = request.headers.get("content-type", "")
+        if content_type.lower().startswith(BYTES):
+            content_type = model.content_type
         envelope = Envelope(
             message_id=key, kind=model.kind, sender=sender, body=await read_body(request, most),
-            content_type=request.headers.get("content-type", ""),
+            content_type=content_type,
             content_encoding=request.headers.get("content-encoding", ""),
             file_name=file_name_in(request.headers.get("content-disposition", "")),
         )  # fmt: skip
@@ -207,8 +211,13 @@ def _answered(answer: Answer | None, key: str) -> Response:
     later = Answer(status="waiting", message_id=key, kind="", text="RabbitMQ has the message. Its result comes later.")
     return JSONResponse(
         (answer or later).model_dump(mode="json", exclude_none=True), 202,
-        {"Location": f"/answers/{key}", "Retry-After": "10"},
+        {"Location": _location(key), "Retry-After": "10"},
     )  # fmt: skip
+
+
+def _location(key: str) -> str:
+    """Return the address of an answer. Clients would resolve a key of dots as a path, so it gets the optional quotes."""
+    return "/answers/" + quote(f'"{key}"' if key in (".", "..") or key.startswith('"') else key, safe="")
 
 
 async def on_error(_: Request, error: Exception) -> Response:

@@ -131,7 +131,13 @@ def test_the_html_fetches_nothing_and_is_accessible(renderer: Renderer, name: st
         if attribute == "href":
             assert tag == "a"
             assert value.startswith(
-                ("https://portal.example.org", "mailto:office@example.org", "tel:", PAGES["renew_csp"])
+                (
+                    "https://portal.example.org",
+                    "mailto:office@example.org",
+                    "tel:",
+                    PAGES["renew_csp"],
+                    PAGES["renew_dea"],
+                )
             )
 
 
