@@ -19,7 +19,7 @@ from pydantic_core import ErrorDetails, from_json
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
-from messages.files.documents import not_json
+from messages.files.documents import not_json, plain_json
 from messages.message import Message, field_names, kinds
 
 # For each error of pydantic: our own code, which never changes, and the text for the sender.
@@ -118,7 +118,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
     body = _unpack(envelope, limits, model)
     if model is DispensationFileSubmitted:
         return DispensationFileSubmitted(body=body, file_name=envelope.file_name)
-    return _from_json(model, body)
+    return _from_json(model, plain_json(body))
 
 
 def unpacked_size(body: bytes, content_encoding: str) -> int:

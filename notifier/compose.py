@@ -18,7 +18,8 @@ import jinja2.meta
 import jinja2.nodes
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
-from messages.errors import Misconfigured
+from messages.errors import Malformed, Misconfigured
+from messages.files.text import text_of
 from notifier.catalogue import TEMPLATES, Template
 from notifier.facts import ROWS_SHOWN, brief, joined, one_line
 
@@ -44,7 +45,7 @@ class Composer:
         if overrides is not None and not overrides.is_dir():
             raise Misconfigured("the folder of the programme's own e-mail templates does not exist")
         self._overrides = overrides
-        loader = jinja2.FileSystemLoader([TEMPLATES] if overrides is None else [overrides, TEMPLATES])
+        loader = _AnyEncodingLoader([TEMPLATES] if overrides is None else [overrides, TEMPLATES], encoding="latin-1")
         self._text, self._html = _environment(loader, is_html=False), _environment(loader, is_html=True)
         for environment in (self._text, self._html):
             environment.globals.update(programme, page=page, rows_shown=ROWS_SHOWN)
@@ -148,6 +149,17 @@ class _Sandbox(ImmutableSandboxedEnvironment):
     def make_globals(self, d: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
         """Return a plain dictionary. Jinja's own chain of dictionaries takes a sixth of the time of an e-mail."""
         return {**self.globals, **(d or {})}
+
+
+class _AnyEncodingLoader(jinja2.FileSystemLoader):
+    """Reads templates as editors save them. Latin-1 lets Jinja open any file; the text comes from its bytes."""
+
+    def get_source(self, environment: jinja2.Environment, template: str) -> tuple[str, str, Callable[[], bool]]:
+        _, path, is_current = super().get_source(environment, template)
+        try:
+            return text_of(Path(path).read_bytes()), path, is_current
+        except Malformed as error:
+            raise jinja2.TemplateError(error.text) from None
 
 
 def _environment(loader: jinja2.BaseLoader, *, is_html: bool) -> ImmutableSandboxedEnvironment:

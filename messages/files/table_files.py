@@ -19,11 +19,14 @@ _TABLES: Final = ("", ".txt", ".csv", ".tsv", ".tab", ".psv", ".dat")
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A file of an archive, or a sheet of a workbook. ``name`` is empty for a plain file."""
+    """A file of an archive, or a sheet of a workbook. ``name`` is empty for a plain file.
+
+    ``may_be_other``: if it has no header, it is no broken table but notes or a document, and can be left out.
+    """
 
     name: str
     lines: Iterator[str]
-    is_sheet: bool = False
+    may_be_other: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +40,7 @@ class FoundTable:
 
 @contextmanager
 def parts_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Part]]:
-    """Provide what may be a table in a seekable stream. In an archive, a readme and other kinds of files are left out.
+    """Provide what may be a table in a seekable stream. A readme is left out, and files of other kinds have no lines.
 
     Raises:
         Malformed: it is past a limit, encrypted or damaged. Damage may show only when the block reads.
@@ -46,17 +49,23 @@ def parts_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Part]]
         streams = [("", file)]
         if not is_workbook(file):
             streams = [(member.name, member.stream) for member in stack.enter_context(members_of(file, limits))]
-        parts = []
+        workbooks = [stream for _, stream in streams if is_workbook(stream)]
+        parts, others = [], []
         for name, stream in streams:
-            if is_workbook(stream):
-                sheets = stack.enter_context(sheets_of(stream, limits))
+            path = PurePosixPath(name.lower())
+            if stream in workbooks:
+                sheets = stack.enter_context(sheets_of(stream, ArchiveLimits(limits.bytes_max // len(workbooks))))
                 prefix = f"{name}, sheet" if name else "sheet"
-                parts += [Part(f"{prefix} {title}", lines, is_sheet=True) for title, lines in sheets]
-            elif _may_be_table(name):
+                parts += [Part(f"{prefix} {title}", lines, may_be_other=True) for title, lines in sheets]
+            elif path.stem == "readme":
+                continue
+            elif path.suffix in _TABLES:
                 parts.append(Part(name, stack.enter_context(closing(lines_of(stream)))))
+            else:
+                others.append(Part(name, iter(()), may_be_other=True))
         if not parts:
             raise Malformed("It has no table: no .txt or .csv file, and no visible sheet with any text.")
-        yield parts
+        yield parts + others
 
 
 @contextmanager
@@ -84,8 +93,3 @@ def open_table(file: IO[bytes], layouts: Sequence[Layout], limits: ArchiveLimits
             raise Malformed(f"It has {len(tables)} tables ({names}). Save each as a file of its own.")
         name, table = tables[0]
         yield FoundTable(table, name, tuple(name for name, _ in errors))
-
-
-def _may_be_table(name: str) -> bool:
-    path = PurePosixPath(name.lower())
-    return path.suffix in _TABLES and path.stem != "readme"

@@ -17,6 +17,8 @@ from messages.errors import FieldFault, Invalid
 SEPARATORS: Final = ",\t;|"
 TITLE_ROWS_MAX: Final = 20
 _FAULTS_LISTED: Final = 20
+_END_OF_FILE: Final = "\x1a"  # Old DOS programs write Ctrl-Z.
+_KEPT_AS_TEXT: Final = re.compile(r'^\s*="([\w -]*)"\s*$')  # Exports write ="06103", so that Excel keeps the zero.
 _NAMED_SEPARATOR: Final = re.compile(r'\ufeff?"?sep=([^\w"\r\n])', re.IGNORECASE)
 _NOT_IN_NAMES: Final = re.compile(r"[\W_]+")
 
@@ -71,7 +73,7 @@ class Table:
         self._lines = iter(lines)
         header = _find_header(self._lines, layouts)
         self.layout, self.width = header.layout, len(header.cells)
-        self._header = header
+        self._header, self.header_line = header, header.line
         names = [_comparable(cell) for cell in header.cells]
         wanted = [_comparable(column) for column in self.layout.columns]
         for column, name in zip(self.layout.columns, wanted, strict=True):
@@ -86,8 +88,11 @@ class Table:
         """Yield the rows that have any text."""
         places, width = self._places, self.width
         for line, cells in self._one_a_line() if self.layout.is_row_a_line else self._quoted():
-            if not any(map(str.strip, cells)) or cells == self._header.cells:
+            text = "".join(cells).strip()
+            if text in ("", _END_OF_FILE) or cells == self._header.cells:
                 continue
+            if '="' in text:
+                cells[:] = [_KEPT_AS_TEXT.sub(r"\1", cell) for cell in cells]
             # Spreadsheets may leave out empty cells at the end of a row, or add some.
             is_whole = len(cells) == width or (len(cells) >= self._width_min and not self._is_shifted(cells))
             cells[width:] = [""] * (width + 1 - min(len(cells), width))  # the last stands for absent columns
@@ -103,12 +108,16 @@ class Table:
         first = line = self._header.line + 1
         try:
             for cells in reader:
-                if any(cell.count(self._header.separator) >= self.width - 1 and "\n" in cell for cell in cells):
-                    raise _open_quotation(line)  # it has swallowed whole rows
+                next_line = first + reader.line_num
+                if next_line > line + 1 and any(map(self._has_swallowed_rows, cells)):
+                    raise _open_quotation(line)
                 yield line, cells
-                line = first + reader.line_num
+                line = next_line
         except csv.Error:
             raise _open_quotation(line) from None
+
+    def _has_swallowed_rows(self, cell: str) -> bool:
+        return cell.count(self._header.separator) >= self.width - 1 and ("\n" in cell or "\r" in cell)
 
     def _one_a_line(self) -> Iterator[tuple[int, list[str]]]:
         separator = self._header.separator

@@ -53,7 +53,7 @@ def without_utf_16(raw: bytes) -> bytes:
     Raises:
         Malformed: its UTF-16 is damaged.
     """
-    encoding = _encoding_of(raw[:4])
+    encoding = encoding_of(raw[:4])
     try:
         return raw if encoding == "utf-8-sig" else raw.decode(encoding).encode()
     except UnicodeError:
@@ -66,7 +66,7 @@ def lines_of(stream: IO[bytes]) -> Generator[str]:
     Raises:
         Malformed: it is no text, its UTF-16 is damaged, or a line is longer than ``LINE_CHARS_MAX``.
     """
-    encoding = _encoding_of(stream.read(4))
+    encoding = encoding_of(stream.read(4))
     stream.seek(0)
     errors = "surrogateescape" if encoding == "utf-8-sig" else "strict"
     text, number = io.TextIOWrapper(stream, encoding, errors, newline=""), 0
@@ -77,7 +77,7 @@ def lines_of(stream: IO[bytes]) -> Generator[str]:
                 raise Malformed(f"Line {number} has more than {LINE_CHARS_MAX:,} characters.")
             if "\0" in line:
                 raise Malformed(f"Line {number} has a zero byte. The file is damaged, or it is no text.")
-            yield line if line.isascii() else line.translate(_STRAY)
+            yield line if line.isascii() else line.translate(_STRAY).removeprefix("\ufeff")  # of joined files
     except UnicodeError:
         raise Malformed(_DAMAGED_UTF_16) from None
     finally:
@@ -85,7 +85,8 @@ def lines_of(stream: IO[bytes]) -> Generator[str]:
             text.detach()  # the caller closes the stream
 
 
-def _encoding_of(start: bytes) -> str:
+def encoding_of(start: bytes) -> str:
+    """Return the codec that the first four bytes of a file call for: one of UTF-16, or else ``utf-8-sig``."""
     if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"
     # Without a mark, UTF-16 shows by the zero bytes of its first two letters.

@@ -33,6 +33,11 @@ _PARTS_MAX: Final = 1000
 _TREES: Final = ("styles.xml", "workbook.xml", ".rels", "[Content_Types].xml", "core.xml", "custom.xml")
 _EXACT_DIGITS: Final = 15  # Excel replaces further digits with zeros.
 _ESCAPED: Final = re.compile(r"_x(00[01][0-9A-Fa-f])_")  # ECMA-376 writes a control character so, such as _x000D_.
+_BLOCK_BYTES: Final = 1024 * 1024
+_FORMULA_BYTES_MAX: Final = 16 * 1024  # Excel allows 8,192 characters.
+_WITHOUT_RESULT: Final = re.compile(
+    rb'<c r="([A-Z]{1,3})(\d{1,7})"(?![^<>]*t="str")[^<>]*><f[^<>]*>[^<]+</f>(?:<v ?/>|<v></v>)?</c>'
+)
 _ONLY_ZEROS: Final = re.compile(r"0+(-0+)*")
 _ZIP_CODE_FORMATS: Final = re.compile(r"\[<=99999\]00000;00000-0000")
 
@@ -50,7 +55,9 @@ def sheets_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[tuple
     warnings.filterwarnings("ignore", module="openpyxl")
     with ExitStack() as stack:
         with _refusing_damage():
-            _check_sizes(file, limits)
+            with zipfile.ZipFile(file) as archive:
+                _check_sizes(archive.infolist(), limits)
+                _check_formulas(archive)
             book = stack.enter_context(closing(load_workbook(file, read_only=True, data_only=True, keep_links=False)))
         sheets: list[tuple[str, Iterator[str]]] = []
         for sheet in book.worksheets:
@@ -64,9 +71,7 @@ def sheets_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[tuple
         yield sheets
 
 
-def _check_sizes(file: IO[bytes], limits: ArchiveLimits) -> None:
-    with zipfile.ZipFile(file) as archive:
-        entries = archive.infolist()
+def _check_sizes(entries: Sequence[zipfile.ZipInfo], limits: ArchiveLimits) -> None:
     if len(entries) > _PARTS_MAX:
         raise _too_large(f"{_PARTS_MAX:,} parts")
     bytes_max = min(limits.bytes_max, UNPACKED_BYTES_MAX)
@@ -79,6 +84,22 @@ def _check_sizes(file: IO[bytes], limits: ArchiveLimits) -> None:
             raise _too_large(f"{HELD_BYTES_MAX:,} bytes of different texts")
         if entry.filename.endswith(_TREES) and entry.file_size > STYLES_BYTES_MAX:
             raise _too_large(f"{STYLES_BYTES_MAX:,} bytes of styles and names")
+
+
+def _check_formulas(archive: zipfile.ZipFile) -> None:
+    """Refuse a formula that was never computed, as programs write it. openpyxl would give an empty cell."""
+    for name in archive.namelist():
+        if not name.startswith("xl/worksheets/"):
+            continue
+        with archive.open(name) as sheet:
+            block = b""
+            while more := sheet.read(_BLOCK_BYTES):
+                block = block[-_FORMULA_BYTES_MAX:] + more
+                if b"</f>" in block and (cell := _WITHOUT_RESULT.search(block)):
+                    raise Malformed(
+                        f"Line {cell[2].decode()}, column {cell[1].decode()} has a formula without a result. "
+                        "Open the workbook in Excel and save it again."
+                    )
 
 
 def _lines(sheet: Any) -> Generator[str]:

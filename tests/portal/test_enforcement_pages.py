@@ -27,7 +27,9 @@ async def test_a_list_is_pasted_corrected_and_replaced(portal):
     await admin.press("Save list", {"Date of the list": portal.today})
     await (await admin.follow("Añasco Police")).follow("Record a newer list")
     assert admin.value("People") == "Kim Lee, kim@example.org\nRoe, Lou, lou@example.org"
-    await admin.press("Save list", {"People": "Kim Lee, kim@example.org", "This is": True})
+    pasted = "kim@example.org\tKim Lee\nRoster\nBadge\tE-Mail\tLAST NAME\tFirst name\n7\tal@example.org\tPoe\tAl"
+    await admin.press("Save list", {"People": pasted, "This is": True})
+    assert "Al Poe al@example.org Yes" in admin.text
     assert "kim@example.org Yes" in admin.text
     assert "lou@example.org Left out" in admin.text
     most = "\n".join(f"Officer Number {number}, officer.{number}@police.example.org" for number in range(2001))

@@ -116,7 +116,7 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
                 try:
                     files.read(_with_progress(part.lines, file, bar), part.name or name)
                 except NoHeader:
-                    if len(parts) == 1 or not part.is_sheet:
+                    if len(parts) == 1 or not part.may_be_other:
                         raise
                     notes.append(where)
             if len(notes) == len(parts):
@@ -124,8 +124,8 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
                 raise Malformed("None of its sheets has the header of a table of drugs.")
     except Permanent as error:
         raise Permanent(f"{where}: {error.text} Nothing was loaded.", field=error.field) from None
-    for sheet in notes:
-        hint(f"warning: {sheet} is left out, because it has no header of a table of drugs.")
+    for other in notes:
+        hint(f"warning: {other} is left out, because it has no header of a table of drugs.")
 
 
 def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition]:

@@ -81,7 +81,6 @@ def _packed(text: bytes, *, cut: int = 0, more: bytes = b"") -> bytes:
         (_envelope(b"not json"), "not_json", "body"),
         (_envelope(BODY[:-1]), "not_json", "body"),
         (_envelope(BODY + BODY), "not_json", "body"),
-        (_envelope(b'{"registration_id":"\xff"}'), "not_json", "body"),
         (_envelope(b'{"registration_id":' + b"[" * 900 + b"]" * 900 + b"}"), "not_json", "body"),
     ],
 )

@@ -10,6 +10,8 @@ from pydantic import ValidationError
 from starlette.responses import Response
 
 from messages.approval import ApprovalAgencyListReceived, ListedPerson
+from messages.errors import Invalid
+from messages.files.tables import Layout, Table
 from messages.lists.investigators import ListedAgency
 from workers.portal.fields import Checkbox, Date, Group, Mistake, Text
 from workers.portal.forms import Form
@@ -18,22 +20,46 @@ from workers.portal.routing import page
 from workers.portal.visit import Visit
 
 _SEPARATORS: Final = " \t,;<>"
+_LAYOUTS: Final = [
+    Layout("a list of people", (*name, address))
+    for name in (("first name", "last name"), ("name",), ("full name",))
+    for address in ("e-mail", "e-mail address")
+]
 _BACK: Final = ("Agencies", "/admin/agencies")
 
 
 @dataclass(frozen=True, kw_only=True)
 class _People(Text):
-    """One person a line: the name, then the address, as typed or as pasted from a spreadsheet or an e-mail."""
+    """One person a line, with name and address: typed, or pasted from an e-mail or a spreadsheet, also with its header."""
 
     def read(self, posted: Posted) -> Any:
-        lines = enumerate(posted.get(self.name).splitlines(), start=1)
-        return [_person(number, line) for number, line in lines if line.strip(_SEPARATORS)] or None
+        lines = posted.get(self.name).splitlines(keepends=True)
+        typed = [(number, line.strip()) for number, line in enumerate(lines, 1) if line.strip().strip(_SEPARATORS)]
+        try:
+            table = Table(lines, _LAYOUTS)
+        except Invalid:
+            return [_typed_person(number, line) for number, line in typed] or None
+        # The box starts with the present list, so people may stand above a pasted table.
+        people = [_typed_person(number, line) for number, line in typed if number < table.header_line and "@" in line]
+        try:
+            for number, (*name, address), is_whole in table:
+                people.append(_person(number, " ".join(name) if is_whole else "", address))
+        except Invalid as error:
+            raise Mistake(error.text.capitalize()) from None
+        return people or None
 
 
-def _person(number: int, line: str) -> ListedPerson:
-    line = line.strip(_SEPARATORS)
-    address = re.split(f"[{_SEPARATORS}]", line)[-1]
-    name = " ".join(line.removesuffix(address).split()).strip(_SEPARATORS + '"')
+def _typed_person(number: int, line: str) -> ListedPerson:
+    address = next((word for word in re.split(f"[{_SEPARATORS}]", line) if "@" in word), "")
+    before, _, after = line.partition(address) if address else ("", "", "")
+    names = [name for part in (before, after) if (name := part.strip(_SEPARATORS + '"'))]
+    return _person(
+        number, names[0] if len(names) == 1 else "", address
+    )  # Without a header, a third column has no meaning.
+
+
+def _person(number: int, name: str, address: str) -> ListedPerson:
+    name = " ".join(name.split())
     mistake = Mistake(f"Line {number} needs a name and then one e-mail address, as in: Kim Lee, kim.lee@example.org")
     if "@" in name:  # a second person on the line would be lost
         raise mistake
@@ -75,7 +101,7 @@ async def _record_list(visit: Visit, present: ListedAgency | None) -> Response:
         *([] if present else [name]),
         _People(
             "persons", "People on the list", rows=10, is_optional=present is not None,
-            hint="One person a line: the name, then the e-mail address. You can paste two columns from a spreadsheet.",
+            hint="One person a line: the name, then the e-mail address. You can paste from a spreadsheet, also with its header.",
         ),
         Group(
             "Who sent the list",
