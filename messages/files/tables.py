@@ -91,6 +91,8 @@ class Table:
             text = "".join(cells).strip()
             if text in ("", _END_OF_FILE) or cells == self._header.cells:
                 continue
+            if "\u00a0" in text:  # Text that was copied from a web page has such blanks.
+                cells[:] = [cell.replace("\u00a0", " ") for cell in cells]
             if '="' in text:
                 cells[:] = [_KEPT_AS_TEXT.sub(r"\1", cell) for cell in cells]
             # Spreadsheets may leave out empty cells at the end of a row, or add some.

@@ -146,6 +146,10 @@ def test_marks_that_exports_add_are_no_data():
     assert [(row.line, row.cells[1]) for row in rows_of(content)] == [(3, "06103"), (5, "06901")]
 
 
+def test_a_no_break_space_is_a_blank():
+    assert rows_of(b"name,zip_code\nDe\xa0Leon,06103\xa0\n")[0].cells[:2] == ["De Leon", "06103"]
+
+
 def test_other_files_of_an_archive_are_named():
     with open_table(io.BytesIO(zipped({"a.csv": "name,zip_code", "b.zip": "PK"})), [PEOPLE], LIMITS) as found:
         assert found.left_out == ("b.zip",)
