@@ -19,6 +19,7 @@ from pydantic_core import ErrorDetails, from_json
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
+from messages.files.archives import is_archive
 from messages.files.documents import not_json, plain_json
 from messages.message import Message, field_names, kinds
 
@@ -125,10 +126,23 @@ def unpacked_size(body: bytes, content_encoding: str) -> int:
     """Return the size of a body after unpacking, without unpacking it.
 
     A gzip body names its size at the end (RFC 1952: ISIZE). The sender may have written a wrong size there. ``decode`` unpacks
-    only as much as the body names, and refuses a body that contains more.
+    only as much as the body names, and refuses a body that contains more. An archive that is the content itself is opened later,
+    and counts as the largest possible file, so that a batch never holds many of them.
     """
-    if not content_encoding or not _is_gzip(content_encoding):
-        return len(body)
+    is_packed = _is_gzip(content_encoding)
+    if is_archive(_start_of_gzip(body) if is_packed else body):
+        return Limits().file_unpacked_bytes_max
+    return _stated_size(body) if is_packed else len(body)
+
+
+def _start_of_gzip(body: bytes) -> bytes:
+    try:
+        return zlib.decompressobj(wbits=31).decompress(body[:_LARGE_BYTES], 4)
+    except zlib.error:
+        return b""
+
+
+def _stated_size(body: bytes) -> int:
     return max(len(body), int.from_bytes(body[-4:], "little"))
 
 
@@ -158,7 +172,7 @@ def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
         bytes_max = limits.file_unpacked_bytes_max
     unpacker = zlib.decompressobj(wbits=31)
     try:
-        unpacked = unpacker.decompress(body, min(unpacked_size(body, encoding), bytes_max) + 1)
+        unpacked = unpacker.decompress(body, min(_stated_size(body), bytes_max) + 1)
     except zlib.error as error:
         raise Malformed("The body is not gzip.", field="body", code="not_gzip") from error
     if len(unpacked) > bytes_max:

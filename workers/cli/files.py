@@ -14,6 +14,7 @@ from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import ASAP
 from messages.errors import Malformed
+from messages.files.archives import is_archive
 from workers.cli.output import hint
 from workers.client import Publisher
 
@@ -96,7 +97,7 @@ def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
     raw = read(file)
     if raw.startswith(_GZIP):
         body = Body(raw, "gzip")
-    elif use_gzip or (use_gzip is None and len(raw) >= _WORTH_BYTES):
+    elif use_gzip or (use_gzip is None and len(raw) >= _WORTH_BYTES and not is_archive(raw)):
         body = Body(gzip.compress(raw, 6, mtime=0), "gzip")  # without the time: the same file must be the same message
     else:
         body = Body(raw)

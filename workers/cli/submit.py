@@ -24,7 +24,9 @@ from workers.client import Publisher, new_message_id
 from workers.factory import now
 
 
-def check(file: Annotated[Path, Parameter(help="An ASAP file. It may be gzipped.")], /, *, json: AsJson = False) -> int:
+def check(
+    file: Annotated[Path, Parameter(help="An ASAP file. It may be zipped or gzipped.")], /, *, json: AsJson = False
+) -> int:
     """Check an ASAP file without sending it. This needs no RabbitMQ and no database.
 
     Exit code 1: not everything would be accepted.
@@ -40,7 +42,7 @@ def check(file: Annotated[Path, Parameter(help="An ASAP file. It may be gzipped.
 
 
 async def submit(
-    *files: Annotated[Path, Parameter(help="ASAP files. They may be gzipped.")],
+    *files: Annotated[Path, Parameter(help="ASAP files. They may be zipped or gzipped.")],
     message_id: MessageId = "",
     gzip: Annotated[bool | None, Parameter(help="Gzip the files. Default: only from 64 KiB on.")] = None,
     timeout_seconds: Seconds = 120.0,

@@ -108,7 +108,9 @@ def test_a_gzip_body_with_a_wrong_size_is_refused() -> None:
     honest = gzip.compress(b" " * 1_000_000)
     liar = honest[:-4] + (5).to_bytes(4, "little")
     assert unpacked_size(honest, "GZIP ") == 1_000_000
-    assert (unpacked_size(liar, "gzip"), unpacked_size(liar, ""), unpacked_size(liar, "utf-8")) == (len(liar),) * 3
+    assert (unpacked_size(liar, "gzip"), unpacked_size(BODY, "utf-8")) == (len(liar), len(BODY))
+    for archive in ((liar, ""), (b"PK\x03\x04", ""), (gzip.compress(b"PK\x03\x04"), "gzip")):
+        assert unpacked_size(*archive) == Limits().file_unpacked_bytes_max
     with pytest.raises(Malformed) as caught:
         decode(_file(liar, content_encoding="gzip"), Limits())
     assert caught.value.code == "not_gzip"
