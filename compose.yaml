@@ -32,7 +32,7 @@ services:
       PMP_MANAGEMENT_URL: http://pmp:${PASSWORD:?}@rabbitmq:15672
       PMP_STORE: postgresql://pmp:${PASSWORD:?}@postgres/pmp
       PMP_UNVERIFIED_HOSTS: '["rabbitmq", "postgres"]'
-      PMP_PUBLISHERS: '{"pmp": ["*"]}'
+      PMP_PUBLISHERS: '{"pmp": ["*", "import.*"]}'
       PMP_SPEAKS_FOR: '{"pmp": ["applicants", "account_holders", "supervisors", "administrators"]}'
       PMP_ADMINISTRATORS: '["administrator@example.org"]'
       PMP_SEALING_KEYS: '{"k1": "${SEALING_KEY:?}"}'

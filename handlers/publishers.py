@@ -20,7 +20,7 @@ class Publishers:
     """The kinds that each broker user may send, and the groups of people for whom it may send them.
 
     Args:
-        allowed: broker user → kinds, by name, or as ``registration.*``, or ``*``.
+        allowed: broker user → kinds, by name, or as ``registration.*``, or ``*``, which leaves out ``import.*``.
         speaks_for: broker user → groups. An empty list means nobody.
         legacy: broker users who may still use the old sealing, and queues for answers that RabbitMQ named.
 
@@ -39,7 +39,7 @@ class Publishers:
             if user == UNKNOWN_SENDER:
                 raise Misconfigured(f"PMP_PUBLISHERS: {user} is no broker user: RabbitMQ does not check it.")
             for pattern in patterns:
-                if not any(fnmatchcase(kind, pattern) for kind in kinds()):
+                if not any(_names(pattern, kind) for kind in kinds()):
                     raise Misconfigured(f"PMP_PUBLISHERS: no kind is named {pattern} (publisher {user}).")
         self._allowed = MappingProxyType(dict(allowed))
         self._speaks_for = MappingProxyType({user: frozenset(groups) for user, groups in (speaks_for or {}).items()})
@@ -112,9 +112,14 @@ class Publishers:
         )
 
     def _matches(self, user: str, kind: str) -> bool:
-        return any(fnmatchcase(kind, pattern) for pattern in self._allowed.get(user, ()))
+        return any(_names(pattern, kind) for pattern in self._allowed.get(user, ()))
+
+
+def _names(pattern: str, kind: str) -> bool:
+    """Return whether a pattern includes a kind. An import creates approved accounts, so its family must be spelled out."""
+    return fnmatchcase(kind, pattern) and (pattern.startswith("import.") or not kind.startswith("import."))
 
 
 def all_rights(user: str) -> dict[str, dict[str, tuple[str, ...]]]:
     """Return the settings that let one broker user send everything for everybody."""
-    return {"publishers": {user: ("*",)}, "speaks_for": {user: GROUPS}}
+    return {"publishers": {user: ("*", "import.*")}, "speaks_for": {user: GROUPS}}

@@ -201,7 +201,7 @@ class Vault:
         """Return whether the password has this hash. Without a hash, the answer is no after the same time (rule 36)."""
         # Read the other hash even if it is not needed, so that the first login always takes the same time.
         other = self._hash_of_nobody
-        return self.is_hash_of(other if hashed is None else hashed, password) and hashed is not None
+        return self.is_hash_of(hashed or other, password) and bool(hashed)
 
     @cached_property
     def _hash_of_nobody(self) -> str:

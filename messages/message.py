@@ -140,7 +140,7 @@ class Message(BaseModel):
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
         """Set the kind from the names of the class and its module."""
         super().__pydantic_init_subclass__(**kwargs)
-        family = cls.__module__.rpartition(".")[2]
+        family = cls.__module__.rpartition(".")[2].removesuffix("_")  # `import` is a word of Python
         rest = cls.__name__.removeprefix(class_prefix(family))
         if rest == cls.__name__ or not rest:
             return  # not a message, but a class that messages share

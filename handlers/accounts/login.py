@@ -217,6 +217,8 @@ async def _new_terms(context: AnyContext, account: Account) -> str | None:
     present = await terms_to_accept(context, account)
     if present is None:
         return None
+    if not await terms.has_accepted_any(context.tx, account.account_id):  # For an imported user, nothing was updated.
+        return present.version
     context.notify(
         "account.terms_updated",
         account.email,

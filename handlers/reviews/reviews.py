@@ -47,7 +47,7 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
         seq=context.seq,
-        also_key=await _other_key(context.tx, person_in(message.patient.facts)) if message.patient.facts else "",
+        also_key=await other_key(context.tx, person_in(message.patient.facts)) if message.patient.facts else "",
     )
     result = {"patient_id": patient.patient_id}
     if message.patient.facts is None or await _has_fills(context.tx, patient.key, message.patient.facts.date_of_birth):
@@ -60,7 +60,7 @@ def key_without_sex(person: Person) -> str:
     return patient_key(person._replace(gender="U")) if person.gender in ("F", "M") else ""
 
 
-async def _other_key(tx: Transaction, person: Person) -> str:
+async def other_key(tx: Transaction, person: Person) -> str:
     """Return the other key of a reviewed person: that without a sex, or that of the only sex that has fills."""
     if key := key_without_sex(person):
         return key

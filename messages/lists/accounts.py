@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from datetime import date
+from typing import Final, Literal
 
 from messages.history_report import Shown
 from messages.message import Day, Moment
+
+NO_PASSWORD_ON: Final = date(1970, 1, 1)
+"""The ``password_expires_on`` of an imported account until its first password. It is too long ago for any warning."""
 
 
 class SuspensionCause(Shown):

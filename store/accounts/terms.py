@@ -54,5 +54,10 @@ async def accepted_at(tx: Transaction, account_id: str, version: str) -> datetim
     return as_moment(row["accepted_at"]) if row is not None else None
 
 
+async def has_accepted_any(tx: Transaction, account_id: str) -> bool:
+    """Return whether a user ever accepted terms here. Everybody has who registered here."""
+    return await tx.row("terms.accepted_any", account_id=account_id) is not None
+
+
 def _terms(row: Row | None) -> Terms | None:
     return None if row is None else read(Terms, row)

@@ -31,3 +31,6 @@ ON CONFLICT (account_id, version) DO NOTHING
 
 -- name: accepted
 SELECT accepted_at FROM terms_acceptances WHERE account_id = :account_id AND version = :version
+
+-- name: accepted_any
+SELECT version FROM terms_acceptances WHERE account_id = :account_id LIMIT 1

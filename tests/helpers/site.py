@@ -140,7 +140,7 @@ class Site:
     @property
     def publishers(self) -> dict[str, tuple[str, ...]]:
         """Return the table of publishers: the broker user of this site may send everything."""
-        return {self.user: ("*",)}
+        return {self.user: ("*", "import.*")}
 
     @property
     def user(self) -> str:

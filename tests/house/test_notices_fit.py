@@ -28,6 +28,7 @@ from messages.credential import CredentialRosterReceived, CspHolder
 from messages.delegate import DelegateDecided, DelegateLinked
 from messages.dispensation import DispensationFileSubmitted
 from messages.history import HistoryRequestDecided
+from messages.import_ import ImportAccounts, ImportInvitations
 from messages.registration import RegistrationInformationSupplied, RegistrationVerificationRequested
 from messages.session import SessionLinkRequested
 from messages.ticket import TicketOpened
@@ -247,6 +248,11 @@ async def _histories(bench: Bench) -> None:
     assert isinstance(await bench.send(decision), Done)
 
 
+async def _invitations(bench: Bench) -> None:
+    assert isinstance(await bench.send(ImportAccounts.model_validate_json(ImportAccounts.sample)), Done)
+    assert isinstance(await bench.send(ImportInvitations(per_day=1)), Done)
+
+
 JOURNEYS: list[Callable[[Bench], Awaitable[None]]] = [
     _decisions,
     _registrations,
@@ -258,6 +264,7 @@ JOURNEYS: list[Callable[[Bench], Awaitable[None]]] = [
     _administration,
     _account_life,
     _sessions,
+    _invitations,
     _access,
     _credentials,
     _reviews,

@@ -21,6 +21,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "check": ("submit:check", "Check an ASAP file without sending it."),
         "submit": ("submit:submit", "Send ASAP files and show each report."),
         "publish": ("kinds:publish", "Send one message from a file."),
+        "import": ("importing.commands:app", "Bring the data of an earlier system, and invite its users."),
         "kinds": ("kinds:app", "List the kinds of messages. Show how to send one."),
         "status": ("status:status", "Show whether everything runs, and what needs a person."),
         "health": ("health:health", "Say in one line whether something needs a person, for Nagios."),

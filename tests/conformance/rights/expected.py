@@ -94,6 +94,14 @@ KINDS = {
     "history.request_decided": BY_ADMINISTRATOR,
     "history.requested": {"requester": HISTORY_READERS},
     "history.requests_listed": {"requester": ACTIVE},
+    # Rule 130
+    "import.accounts": SENDER,
+    "import.delegates": SENDER,
+    "import.dispensers": SENDER,
+    "import.invitations": SENDER,
+    "import.licenses": SENDER,
+    "import.reviews": SENDER,
+    "import.started": SENDER,
     "mail.address_restored": {"actor": ADMINISTRATORS},
     "mail.bounced": SENDER,
     # Rules 28, 117–119

@@ -45,7 +45,7 @@ def test_the_kinds_of_a_user_are_listed() -> None:
     """The broker's permissions are made from this list."""
     assert "registration.submitted" in PUBLISHERS.kinds_of("portal")
     assert "account.password_set" not in PUBLISHERS.kinds_of("portal")
-    assert PUBLISHERS.kinds_of("operator") == tuple(kinds())
+    assert PUBLISHERS.kinds_of("operator") == tuple(kind for kind in kinds() if not kind.startswith("import."))
     assert PUBLISHERS.kinds_of("nobody") == ()
 
 

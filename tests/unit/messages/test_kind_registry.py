@@ -15,7 +15,7 @@ def test_a_kind_has_the_form_family_dot_event(kind: str) -> None:
     model = kinds()[kind]
     assert re.fullmatch(r"[a-z]+\.[a-z_]+(\.v[0-9]+)?", kind)
     assert kind.startswith(f"{model.family}.")
-    assert model.__module__ == f"messages.{model.family}"
+    assert model.__module__.removesuffix("_") == f"messages.{model.family}"
     assert model.content_type in (JSON, ASAP)
 
 

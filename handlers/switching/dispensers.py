@@ -1,0 +1,64 @@
+"""Import dispensers with their closing days and exemptions (rules 40 to 43, 130)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import date
+
+from handlers.context import AnyContext, HandlerContext
+from handlers.outcomes import Outcome
+from handlers.registry import handles
+from handlers.switching.tally import RowRefused, row_by_row
+from messages.import_ import ImportDispensers, ImportedDispenser
+from store.dispensing import dispensers
+from store.dispensing.dispensers import Dispenser
+from store.switching import imports
+
+
+@handles(ImportDispensers, bulk=True)
+async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]) -> list[Outcome]:
+    """Store each dispenser. What was added here stays: its submitters, its closing and its exemptions."""
+    return await row_by_row(contexts, _store_dispenser, lambda row: [f"dispenser:{one}" for one in _numbers(row)])
+
+
+def _numbers(row: ImportedDispenser) -> list[str]:
+    return [number for number in (row.dea, row.npi, row.ncpdp) if number]
+
+
+async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
+    tx, numbers = context.tx, _numbers(row)
+    owners = {one.dispenser: one for one in (await dispensers.by_number(tx, numbers) or {}).values()}
+    if len(owners) > 1:
+        raise RowRefused("", "Its numbers belong to more than one dispenser")
+    known = next(iter(owners.values()), None)
+    if known is not None and known.dea and row.dea and known.dea != row.dea:
+        raise RowRefused("dea", "differs from that of the dispenser with the same NPI or NCPDP number")
+    new = Dispenser(
+        numbers[0], row.name, row.dispenser_kind, row.facility or "", row.dea or "", row.npi or "", row.ncpdp or "",
+        row.contact_email, row.submitters, row.contact_phone or "",
+    )  # fmt: skip
+    closed_on, is_changed = row.closed_on, True
+    if known is not None:
+        details = await imports.dispenser_details(tx, known.dispenser)
+        new = replace(
+            new, dispenser=known.dispenser, submitters=tuple(dict.fromkeys((*known.submitters, *row.submitters))),
+            covered_to=known.covered_to, exemptions=known.exemptions,
+        )  # fmt: skip
+        closed_on = closed_on or details.closed_on
+        is_changed = (new, closed_on) != (replace(known, contact_phone=details.contact_phone), details.closed_on)
+    if is_changed:
+        await dispensers.register(tx, new, on=context.today, seq=context.seq)
+        if closed_on is not None:
+            await dispensers.close(tx, new.dispenser, closed_on=closed_on, today=context.today)
+    if row.exemption and row.exempt_from_on and not _has_exemption(new, row.exemption, row.exempt_from_on):
+        await dispensers.exempt(
+            tx, new.dispenser, reason=row.exemption, from_on=row.exempt_from_on, to_on=row.exempt_to_on, seq=context.seq
+        )
+        return True
+    return is_changed
+
+
+def _has_exemption(dispenser: Dispenser, reason: str, from_on: date) -> bool:
+    """Return whether the exemption is known. Its end does not count, because it may have been ended here."""
+    return any((one.reason, one.from_on) == (reason, from_on.isoformat()) for one in dispenser.exemptions)

@@ -1,0 +1,38 @@
+"""Tell imported users how to set a password, a limited number each day (rule 130)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from handlers.context import Context, HandlerContext
+from handlers.outcomes import Done, Outcome
+from handlers.registry import handles
+from messages.import_ import ImportInvitations, PlannedInvitations
+from store.switching import invitations
+
+
+@handles(ImportInvitations, bulk=True)
+async def plan_invitations(contexts: Sequence[HandlerContext[ImportInvitations]]) -> list[Outcome]:
+    """Line up all who were never invited, and invite today's share."""
+    outcomes: list[Outcome] = []
+    for context in contexts:
+        waiting = await invitations.line_up(context.tx, context.message.per_day)
+        sent = await invite_next(context)
+        outcomes.append(Done(PlannedInvitations(sent=sent, waiting=waiting - sent).as_json()))
+    return outcomes
+
+
+async def invite_next(context: Context) -> int:
+    """E-mail those next in line until the day's number is reached. Return how many."""
+    first = await invitations.waiting(context.tx, limit=1)
+    if not first:
+        await invitations.forget_waiting(context.tx)  # They have set a password, or lost their access.
+        return 0
+    left, sent = first[0].per_day - await invitations.count_on(context.tx, context.today), 0
+    begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
+    for one in await invitations.waiting(context.tx, limit=max(left, 0)):
+        if await invitations.mark(context.tx, one.account_id, context.today):
+            facts = {"name": f"{one.first_name} {one.last_name}", "begins_on": begins_on}
+            context.notify("account.invited", one.email, facts, occasion=one.account_id, is_per_address=False)
+            sent += 1
+    return sent

@@ -1,0 +1,115 @@
+"""Turn the text of one cell into a value of JSON, and back. An error never contains the text."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, time, tzinfo
+from decimal import Decimal
+from functools import lru_cache
+from typing import Final
+
+from messages.typed import read_date
+
+_ROUNDED: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
+_TIME: Final = re.compile(r"[ T](\d{1,2}):(\d\d)(?::(\d\d)(?:\.\d+)?)? ?([AP]M)?$", re.IGNORECASE)
+_ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
+LOST_ZEROS: Final = "is too short. A spreadsheet may have dropped its leading zeros: format the column as text"
+
+
+def text_of(value: object) -> str:
+    """Return the cell for a value, in the form that is read without a map."""
+    match value:
+        case None:
+            return ""
+        case bool():
+            return "true" if value else "false"
+        case date():
+            return value.isoformat()
+        case Decimal():
+            return f"{value:f}"
+        case tuple() | list():
+            return ";".join(map(text_of, value))
+        case _:
+            return str(value)
+
+
+def plain(text: str) -> str:
+    """Return the text, unless it is a long number that a spreadsheet has rounded, such as ``1.23457E+09``."""
+    if _ROUNDED.fullmatch(text):
+        raise ValueError("was rounded by a spreadsheet, so digits are lost: format the column as text")
+    return text
+
+
+def whole_number(text: str) -> int:
+    """Return a whole number. Spreadsheets may write ``30.0``."""
+    if not re.fullmatch(r"-?[0-9]{1,18}(\.0*)?", text):
+        raise ValueError("must be a whole number")
+    return int(text.partition(".")[0])
+
+
+def yes_or_no(text: str) -> bool:
+    """Return the truth of the usual words."""
+    word = text.casefold()
+    if word not in ("true", "yes", "y", "1", "false", "no", "n", "0"):
+        raise ValueError("must be true or false")
+    return word in ("true", "yes", "y", "1")
+
+
+def entries(text: str) -> list[str]:
+    """Return the entries of a list, which semicolons or commas separate."""
+    return [entry.strip() for entry in re.split("[;,]", text) if entry.strip()]
+
+
+@dataclass(frozen=True, slots=True)
+class Calendar:
+    """How a file writes days and moments. ISO 8601 is always read, because workbooks and exports have it.
+
+    Args:
+        day_format: as for ``strptime``. Without it, the month comes first.
+        zone: the time zone of moments that name none.
+    """
+
+    day_format: str = ""
+    zone: tzinfo = UTC
+
+    def date_of(self, text: str) -> date:
+        """Return a day. A time of day behind it is ignored."""
+        return _day(_TIME.sub("", text) if ":" in text else text, self.day_format)
+
+    def day(self, text: str) -> str:
+        """Return a day in ISO 8601."""
+        return self.date_of(text).isoformat()
+
+    def moment(self, text: str) -> str:
+        """Return a moment in ISO 8601. A day alone means its beginning."""
+        clock = _TIME.search(text)
+        try:
+            if clock is None and ":" in text:
+                given = datetime.fromisoformat(text)
+            else:
+                given = datetime.combine(self.date_of(text), _time(clock))
+            return (given if given.tzinfo else given.replace(tzinfo=self.zone)).astimezone(UTC).isoformat()
+        except (ValueError, OverflowError):
+            raise ValueError("must be a day with or without a time, like 2026-01-31 14:30") from None
+
+
+@lru_cache(maxsize=4096)
+def _day(text: str, day_format: str) -> date:
+    if not day_format or _ISO_DAY.fullmatch(text):
+        return read_date(text)
+    try:
+        return datetime.strptime(text, day_format).replace(tzinfo=UTC).date()
+    except ValueError:
+        raise ValueError(f"must be a date in the date_format {day_format}, or like 1980-01-31") from None
+
+
+def _time(clock: re.Match[str] | None) -> time:
+    if clock is None:
+        return time()
+    hour = int(clock[1])
+    if clock[4]:
+        if not 1 <= hour <= 12:
+            raise ValueError
+        hour = hour % 12 + (12 if clock[4].upper() == "PM" else 0)
+    return time(hour, int(clock[2]), int(clock[3] or 0))

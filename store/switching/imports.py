@@ -1,0 +1,84 @@
+"""Store accounts and links with the dates of an earlier system, and find what an import has brought already (rule 130)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import date, datetime
+from typing import Final
+
+from messages.import_ import ImportedAccount
+from messages.lists.accounts import NO_PASSWORD_ON
+from messages.message import normalise_address
+from messages.registration import Applicant
+from store.accounts import credentials
+from store.accounts.credentials import CredentialStatus, normalise_number
+from store.contract import Transaction, as_moment, as_text
+from store.fields import read, values_of
+
+IMPORT: Final = "import"
+"""Who approved an imported account, and who suspended it."""
+
+
+@dataclass(frozen=True, slots=True)
+class DispenserDetails:
+    """What a ``Dispenser`` from the store lacks."""
+
+    contact_phone: str
+    closed_on: date | None
+
+
+async def insert_account(
+    tx: Transaction, row: ImportedAccount, form: Applicant, *, role: str, approved_at: datetime, seq: int
+) -> None:
+    """Store an account in its state, with its approved registration, its numbers and its documents."""
+    facts = {
+        "account_id": row.account_id, "email": row.email, "email_key": normalise_address(row.email), "role": role,
+        "state": row.state, "approved_at": approved_at, "decided_by": IMPORT, "seq": seq, "never": NO_PASSWORD_ON,
+        "applicant": form.model_dump_json(exclude_none=True), "facility": form.employer_name or "",
+    }  # fmt: skip
+    for statement in ("imports.registration", "imports.account"):
+        await tx.run(statement, **values_of(statement, form, **facts))
+    await credentials.set_numbers(tx, row.account_id, form)
+    for name, document in (("identity_form", row.identity_form), ("photo_id", row.photo_id)):
+        if document is not None:
+            await tx.run("imports.document", **values_of("imports.document", document, document=name, **facts))
+
+
+async def insert_link(
+    tx: Transaction, delegate_id: str, supervisor_id: str, *, linked_at: datetime, now: datetime
+) -> bool:
+    """Store an approved link. Return False if the two have or had one."""
+    ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
+    if not await tx.run("imports.link", **ids, linked_at=as_text(linked_at)):
+        return False
+    await tx.run("imports.start_roster", supervisor_id=supervisor_id, confirmed_at=as_text(now))
+    return True
+
+
+async def dispenser_details(tx: Transaction, dispenser: str) -> DispenserDetails:
+    """Return the phone number and the closing day of a registered dispenser."""
+    row = await tx.row("imports.dispenser", dispenser=dispenser)
+    assert row is not None
+    return read(DispenserDetails, row)
+
+
+async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
+    """Return what is known about a CSP registration, or None."""
+    row = await tx.row("imports.license", number_key=normalise_number(number))
+    if row is None:
+        return None
+    lapses_on, as_of = date.fromisoformat(row["lapses_on"]), as_moment(row["as_of"])
+    return CredentialStatus(
+        "csp", number, row["status"], lapses_on, as_of, row["holder_name"], row["holder_email"], row["npi"]
+    )
+
+
+async def has_review(
+    tx: Transaction, patient_key: str, *, part: str, reviewer_id: str, prescriber_id: str, on: date, at: datetime
+) -> bool:
+    """Return whether this user's review of this patient at this moment is stored."""
+    row = await tx.row(
+        "imports.review", patient_key=patient_key, part=part, reviewer_id=reviewer_id, prescriber_id=prescriber_id,
+        reviewed_on=on.isoformat(), reviewed_at=as_text(at),
+    )  # fmt: skip
+    return row is not None

@@ -1,0 +1,289 @@
+"""`pmp import` in front of the real handlers, without a broker."""
+
+from __future__ import annotations
+
+import json
+import re
+from contextlib import nullcontext
+from dataclasses import dataclass
+from datetime import UTC, timedelta
+from pathlib import Path
+
+import pytest
+
+from handlers.publishers import Publishers, all_rights
+from messages.account import AccountLoginAttempted, AccountLoginSucceeded
+from messages.credential import CredentialChanged
+from messages.delegate import DelegateUnlinked
+from messages.dispenser import DispenserRegistered
+from messages.errors import BrokerAway, Malformed, NotAuthorised
+from messages.message import GROUPS
+from messages.sheets.column_map import ColumnMap
+from messages.sheets.tables import ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS
+from tests.helpers.people import OFFICER, own_numbers
+from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, spreadsheet
+from tests.portal.in_process import DirectPublisher, Portal, portal_in
+from workers.cli.importing import commands, run
+from workers.cli.importing.batches import SheetReader, load_column_map
+from workers.cli.importing.run import Options
+from workers.portal.routing import sent_kinds
+from workers.portal.sending import Refused
+from workers.settings import load_settings
+
+
+@dataclass
+class State:
+    portal: Portal
+    publisher: DirectPublisher
+    folder: Path
+    capsys: object
+
+    async def imports(self, what, rows, **options):
+        """Return stored, repeated, and the reason of each refused line."""
+        file = rows if isinstance(rows, Path) else spreadsheet(self.folder / f"{what}.csv", rows)
+        code = await getattr(commands, what)(file, options=Options(why="The switch", json=True, **options))
+        told = self._printed()
+        self.refused = [Path(one) for one in told["refused_files"]]
+        reasons = {int(row["refused_line"]): row["refused_reason"] for one in self.refused for row in rows_in(one)}
+        assert (code, told["read"]) == (int(bool(reasons)), told["stored"] + told["repeated"] + len(reasons))
+        return told["stored"], told["repeated"], reasons
+
+    async def invites(self, per_day):
+        await commands.invite(per_day=per_day, json=True)
+        return self._printed()
+
+    def _printed(self):
+        """Return the command's JSON. The workers' log is on the same output here."""
+        return json.loads(re.search(r"^\{$.*?^\}$", self.capsys.readouterr().out, re.MULTILINE | re.DOTALL)[0])
+
+    def rows(self, query):
+        return self.portal.counted.rows(query)
+
+    def mails(self):
+        query = "SELECT name, destination FROM outbox WHERE channel = 'mail' AND destination NOT LIKE 'admin%' ORDER BY no"
+        return self.rows(query)
+
+    async def days_pass(self, days):
+        for _ in range(days):
+            self.portal.clock.later(days=1)
+            await self.portal.catch_up()
+
+
+@pytest.fixture
+async def state(tmp_path, monkeypatch, capsys):
+    users = {"portal": sent_kinds(), "test": ("*",), "operator": ("import.*",)}
+    changed = {"publishers": users, "speaks_for": dict.fromkeys(users, GROUPS)}
+    async with portal_in(tmp_path, programme={"second_factor_required": True}, **changed) as portal:
+        made = State(portal, DirectPublisher("operator", portal.processor, portal.counted), tmp_path, capsys)
+        monkeypatch.setattr(commands, "site_settings", load_settings)
+        for module in (commands, run):
+            monkeypatch.setattr(module, "broker_url", lambda _: "")
+            monkeypatch.setattr(module, "Publisher", lambda *_, **__: nullcontext(made.publisher))
+        yield made
+
+
+def columns_of(reasons):
+    return {line: reason.partition(":")[0] for line, reason in reasons.items()}
+
+
+async def test_rule_130_accounts_keep_their_state_and_nobody_gets_an_email(state):
+    lapsed = {"csp_number": "CSP.OLD", "name": "Old", "status": "active", "expires_on": "2/28/2023"}
+    assert await state.imports("licenses", [lapsed]) == (1, 0, {})
+    form = {"location": "scan/1.pdf", "media_type": "application/pdf", "size_bytes": "812", "sha256": "a" * 64}
+    rows = [
+        account("DOC", **{f"identity_form.{name}": text for name, text in form.items()}),
+        account("GONE", state="Deactivated", email="doc@example.org", phone="", **own_numbers("DOC")),
+        account("HELD", state="SUSPENDED"),
+        account("OLD"),
+        account("LATE"),
+        account("DEL", DELEGATE),
+        account("COP", OFFICER, agency_name="Troop A", badge_number="7", trained_on="2020-05-06"),
+    ]
+    assert await state.imports("accounts", rows) == (7, 0, {})
+    revoked = [{"csp_number": "CSP.LATE", "name": "Late", "status": "revoked"}]
+    assert await state.imports("licenses", revoked) == (1, 0, {})
+    links = [{"delegate_id": "DEL", "supervisor_id": one, "linked_on": "2019-04-01"} for one in ("DOC", "LATE")]
+    assert await state.imports("delegates", links) == (2, 0, {})
+    await state.days_pass(3)
+    assert state.mails() == []
+    assert state.rows("SELECT name FROM outbox WHERE channel = 'event'") == []
+    assert dict(state.rows("SELECT account_id, state FROM accounts WHERE state <> 'active'")) == {
+        "GONE": "deactivated", "HELD": "suspended", "OLD": "suspended", "LATE": "suspended",
+    }  # fmt: skip
+    assert state.rows("SELECT DISTINCT substr(approved_at, 1, 10) FROM accounts") == [("2019-03-04",)]
+    assert state.rows("SELECT registration_id, state FROM registration_documents") == [("DOC", "accepted")]
+    assert state.rows("SELECT registration_id, trained_on FROM trainings") == [("COP", "2020-05-06")]
+    assert await state.imports("licenses", [*revoked, lapsed]) == (0, 2, {})
+    await state.portal.does(CredentialChanged, credential="csp", number="CSP.OLD", status="active")
+    assert await state.imports("licenses", [lapsed, *revoked]) == (0, 2, {})
+    assert state.rows("SELECT state FROM accounts WHERE account_id = 'OLD'") == [("active",)]
+    for kind, fields in ((AccountLoginAttempted, {"password": "x"}), (AccountLoginSucceeded, {})):
+        with pytest.raises(Refused):
+            await state.portal.does(kind, address="doc@example.org", **fields)
+
+
+async def test_each_bad_account_is_refused_alone_with_its_column(state):
+    assert await state.imports("accounts", [account("DOC")]) == (1, 0, {})
+    mine = own_numbers("DOC")
+    bad = [
+        ("npi", account("A", npi=mine["npi"])),
+        ("dea_number", account("B", dea_number=mine["dea_number"].lower())),
+        ("email", account("C", email="DOC@example.org")),
+        ("account_id", account("DOC", email="other@example.org")),
+        ("state", account("DOC", state="revoked")),
+        ("role", account("D", role="Wizard")),
+        ("csp_number", account("E", csp_number="")),
+        ("approved_on", account("F", approved_on="3/4/19")),
+        ("approved_on", account("G", approved_on="2999-01-01")),
+        ("npi", account("H", npi="1.23457E+09")),
+        ("date_of_birth", account("I", date_of_birth="1850-01-01")),
+        ("first_name", account("J", first_name="example.org/win")),
+        ("suspended_until", account("K", state="suspended", suspended_until="2020-01-01")),
+    ]
+    rows = [row for _, row in bad] + [account("NEW"), account("DOC"), account("TWIN", **own_numbers("NEW"))]
+    stored, repeated, reasons = await state.imports("accounts", rows)
+    assert (stored, repeated) == (1, 1)
+    assert columns_of(reasons) == {line: column for line, (column, _) in enumerate(bad, start=2)} | {17: "dea_number"}
+
+
+async def test_a_vendors_file_is_mapped_and_its_refused_rows_can_be_corrected(state):
+    names = {"account_id": "User ID", "last_name": "Surname", "role": "Type"}
+    rows = [account(name, state="", approved_on="04.03.2019") for name in ("A", "B")]
+    rows[1] |= {"role": "", "employer_name": "=1+1"}
+    rows = [{names.get(name, name): text for name, text in row.items()} for row in rows]
+    rows[0]["Type"] = "md"
+    columns = state.folder / "map.toml"
+    columns.write_text(
+        'date_format = "%d.%m.%Y"\n[columns]\naccount_id = "User ID"\nlast_name = "Surname"\nrole = "Type"\n'
+        '[values.role]\nMD = "Physician (MD/DO)"\n[defaults]\nstate = "active"\n'
+    )
+    file = spreadsheet(state.folder / "users.txt", rows, encoding="cp1252", delimiter="|")
+    assert await state.imports("accounts", file, columns=columns, dry_run=True) == (1, 0, {3: "Type: is missing"})
+    assert state.publisher.kinds == []
+    assert await state.imports("accounts", file, columns=columns) == (1, 0, {3: "Type: is missing"})
+    (refused,) = state.refused
+    assert (refused.name, refused.stat().st_mode & 0o777) == ("refused-accounts-2.csv", 0o600)
+    (row,) = rows_in(refused)
+    assert row["employer_name"] == "'=1+1"
+    spreadsheet(refused, [row | {"Type": "MD"}])
+    assert await state.imports("accounts", refused, columns=columns) == (1, 0, {})
+    assert state.rows("SELECT first_name, facility, substr(approved_at, 1, 10) FROM accounts ORDER BY no") == [
+        ("Zoë", "Example Clinic", "2019-03-04"), ("Zoë", "=1+1", "2019-03-04"),
+    ]  # fmt: skip
+
+
+async def test_a_shifted_row_stays_refused_until_somebody_has_looked_at_it(state):
+    file = state.folder / "dispensers.csv"
+    file.write_text("dea,dispenser_kind,contact_email,name\nAB1234563,pharmacy,rx@example.org,Example, Inc.\n")
+    for _ in range(2):
+        stored, _, reasons = await state.imports("dispensers", file)
+        assert stored == 0
+        assert "too many or too few cells" in reasons[2]
+        (file,) = state.refused
+
+
+async def test_a_stopped_import_continues_and_a_refused_row_gets_another_try(state, monkeypatch):
+    rows = [{"csp_number": f"CSP.{n}", "name": "Kim Birch", "status": "active"} for n in range(600)]
+    publish = state.publisher.publish_body
+
+    async def lose_the_second_batch(kind, *arguments, **options):
+        await publish(kind, *arguments, **options)
+        if state.publisher.kinds.count("import.licenses") == 2:
+            raise BrokerAway("No answer.")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(state.publisher, "publish_body", lose_the_second_batch)
+        with pytest.raises(BrokerAway):
+            await state.imports("licenses", rows)
+    assert await state.imports("licenses", rows) == (100, 500, {})
+    assert state.rows("SELECT count(*) FROM inbox WHERE kind = 'import.licenses'") == [(3,)]
+
+    links = [{"delegate_id": "DEL", "supervisor_id": "DOC", "linked_on": "2019-04-01"}]
+    assert columns_of((await state.imports("delegates", links))[2]) == {2: "delegate_id"}
+    await state.imports("accounts", [account("DOC"), account("DEL", DELEGATE)])
+    assert await state.imports("delegates", links) == (1, 0, {})
+    await state.portal.does(DelegateUnlinked, delegate="del@example.org", supervisor="doc@example.org", by="supervisor")
+    assert await state.imports("delegates", links * 2) == (0, 2, {})
+    assert state.rows("SELECT state FROM delegate_links") == [("ended",)]
+
+
+async def test_a_second_import_of_a_dispenser_keeps_what_was_added_here(state):
+    await state.portal.does(DispenserRegistered, **PHARMACY, submitters=["gateway"])
+    exempt = PHARMACY | {"exemption": "inpatient", "exempt_from_on": "2020-01-01", "closed_on": "2022-06-30"}
+    rows = [exempt, exempt, PHARMACY | {"name": "New Name"}, PHARMACY | {"ncpdp": "700006"}, PHARMACY | {"dea": ""}]
+    stored, repeated, reasons = await state.imports("dispensers", rows)
+    assert (stored, repeated) == (2, 1)
+    assert "leading zeros" in reasons[5]
+    assert "at least one of dea" in reasons[6]
+    assert state.rows("SELECT name, submitters, closed_on FROM dispensers") == [
+        ("New Name", '["gateway"]', "2022-06-30")
+    ]
+    assert state.rows("SELECT count(*) FROM dispenser_exemptions") == [(1,)]
+
+
+async def test_reviews_of_former_users_and_unlinked_delegates_count_once(state):
+    await state.imports("accounts", [account("DOC", state="revoked"), account("DEL", DELEGATE)])
+    rows = [
+        review("DOC"),
+        review("DOC", reviewed_at="7/1/2024 9:30 AM"),
+        review("DEL", on_behalf_of="DOC", reviewed_at="2024-07-02T01:00:00Z"),
+        review("DEL"),
+        review("NOBODY"),
+        review("DOC", **{"patient.zip": "6103"}),
+        review("DOC", reviewed_at="2999-01-01"),
+    ]
+    stored, repeated, reasons = await state.imports("reviews", rows)
+    assert (stored, repeated) == (2, 1)
+    assert columns_of(reasons) == {5: "on_behalf_of", 6: "reviewer", 7: "patient.zip", 8: "reviewed_at"}
+    assert state.rows("SELECT prescriber_npi, reviewed_on, substr(reviewed_at, 12, 5) FROM reviews ORDER BY no") == [
+        (own_numbers("DOC")["npi"], "2024-07-01", at) for at in ("13:30", "01:00")
+    ]
+
+
+async def test_each_active_user_is_invited_once_and_no_more_than_asked_a_day(state):
+    await state.imports("accounts", [account("HELD", state="suspended"), *map(account, "ABCDE")])
+    assert await state.invites(2) == {"sent": 2, "waiting": 3}
+    assert await state.invites(2) == {"sent": 0, "waiting": 3}
+    state.portal.clock.ahead += timedelta(days=1)
+    assert await state.invites(0) == {"sent": 0, "waiting": 0}
+    assert await state.invites(1) == {"sent": 1, "waiting": 2}
+    await state.days_pass(3)
+    await state.imports("accounts", [account("LATER")])
+    await state.days_pass(1)
+    assert state.mails() == [("account.invited", f"{name}@example.org") for name in "abcde"]
+
+
+async def test_the_pattern_for_everything_does_not_allow_an_import(state):
+    state.publisher = DirectPublisher("test", state.portal.processor, state.portal.counted)
+    with pytest.raises(NotAuthorised, match=r"import\.\*"):
+        await state.imports("accounts", [account("DOC")])
+    own = all_rights("pmp")
+    assert "import.accounts" in Publishers(own["publishers"], own["speaks_for"]).kinds_of("pmp")
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [
+        ('date_format = "%m/%d/%y"', "four digits"),
+        ('date_format = "%Y%Y"', "four digits"),
+        ('[columns]\nsurname = "LNAME"', "no column of accounts"),
+        ("[columns]\nlast_name = 3", "a text"),
+        ('[columns]\ntrained_on = "Trained"', "lacks Trained"),
+        ('[column]\nlast_name = "LNAME"', "is not known"),
+        ('[values]\nrole = "MD"', "must be a table"),
+    ],
+)
+def test_a_wrong_map_stops_the_import_before_anything_is_sent(tmp_path, text, told):
+    (tmp_path / "map.toml").write_text(text)
+    file = spreadsheet(tmp_path / "accounts.csv", [account("DOC")])
+    with pytest.raises(Malformed, match=told):
+        SheetReader(ACCOUNTS, load_column_map(tmp_path / "map.toml", ACCOUNTS), UTC).check_header(file)
+
+
+@pytest.mark.parametrize("sheet", [ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS], ids=lambda sheet: sheet.name)
+def test_an_import_reads_what_an_export_writes(tmp_path, sheet):
+    message = sheet.batch.model_validate_json(sheet.batch.sample.replace("Example Office", "=Example"))
+    cells = dict(zip(sheet.header, sheet.cells_of(message.rows[0]), strict=True))
+    assert not any(cell.startswith("=") for cell in cells.values())
+    (batch,) = SheetReader(sheet, ColumnMap(), UTC).batches(spreadsheet(tmp_path / "out.csv", [cells]))
+    assert batch.message.model_dump() == message.model_dump()

@@ -1,0 +1,100 @@
+"""The commands of `pmp import`: one for each table."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Annotated, Any
+
+from cyclopts import App, Parameter, validators
+
+from handlers.roles import load_roles
+from handlers.switching.accounts import faults_of_account
+from messages.errors import FieldFault
+from messages.import_ import INVITATIONS_MAX, ImportInvitations, PlannedInvitations
+from messages.sheets import tables
+from messages.sheets.sheet import Sheet
+from workers.cli.app import AsJson, Seconds, Why, broker_url, site_settings
+from workers.cli.files import APP_ID
+from workers.cli.importing.batches import SheetReader, load_column_map
+from workers.cli.importing.run import Options, run_import, start_of
+from workers.cli.importing.sending import ask
+from workers.cli.output import print_json, say
+from workers.client import Publisher
+from workers.factory import now
+from workers.settings import Settings
+
+app = App(name="import", help="Bring the data of an earlier system. Exit code 1: some rows were refused.")
+
+Files = Annotated[Path, Parameter(help="CSV or Excel files. They may be in a ZIP or gzip archive.")]
+
+
+@app.command(sort_key=1)
+async def dispensers(*files: Files, options: Options) -> int:
+    """Import pharmacies and other dispensers, with their closing days and exemptions."""
+    return await _import(tables.DISPENSERS, files, options, site_settings())
+
+
+@app.command(sort_key=2)
+async def licenses(*files: Files, options: Options) -> int:
+    """Import the holders of controlled-substance registrations."""
+    return await _import(tables.LICENSES, files, options, site_settings())
+
+
+@app.command(sort_key=3)
+async def accounts(*files: Files, options: Options) -> int:
+    """Import approved accounts, without passwords. An account that exists is never changed."""
+    settings = site_settings()
+    roles, today = load_roles(settings.roles_file), settings.programme.local_date(now())
+    return await _import(tables.ACCOUNTS, files, options, settings, lambda row: faults_of_account(row, roles, today))
+
+
+@app.command(sort_key=4)
+async def delegates(*files: Files, options: Options) -> int:
+    """Import the links of delegates to their supervisors."""
+    return await _import(tables.DELEGATES, files, options, site_settings())
+
+
+@app.command(sort_key=6)
+async def reviews(*files: Files, options: Options) -> int:
+    """Import past reviews of patients' records. Import the fills first."""
+    return await _import(tables.REVIEWS, files, options, site_settings())
+
+
+@app.command(sort_key=7)
+async def invite(
+    *,
+    per_day: Annotated[
+        int,
+        Parameter(help="The most e-mails a day. 0 stops.", validator=validators.Number(gte=0, lte=INVITATIONS_MAX)),
+    ],
+    why: Why = "Invite the imported users.",
+    timeout_seconds: Seconds = 300.0,
+    json: AsJson = False,
+) -> None:
+    """E-mail each imported, active user once how to set a password. The first e-mails leave now, the others on the next days."""
+    settings = site_settings()
+    started = start_of("invitations", why, settings)
+    async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
+        await ask(publisher, started, timeout_seconds)
+        answer = await ask(publisher, ImportInvitations(per_day=per_day), timeout_seconds)
+    plan = PlannedInvitations.model_validate(answer.result)
+    if json:
+        print_json(plan.as_json())
+    elif plan.waiting:
+        say(f"Invited now: {plan.sent:,}. Waiting: {plan.waiting:,}, of whom {per_day:,} follow each morning.")
+    else:
+        say(f"Invited now: {plan.sent:,}. No further invitations are planned.")
+
+
+async def _import(
+    sheet: Sheet,
+    files: Sequence[Path],
+    options: Options,
+    settings: Settings,
+    check: Callable[[Any], Sequence[FieldFault]] = lambda _: (),
+) -> int:
+    reader = SheetReader(sheet, load_column_map(options.columns, sheet), settings.programme.zone, check=check)
+    return await run_import(
+        sheet.name, files, options, settings, check_header=reader.check_header, batches=reader.batches
+    )
