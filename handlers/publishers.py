@@ -2,18 +2,31 @@
 
 The first table also gives the broker's own topic permissions, so RabbitMQ stops a forbidden message at once. A message can
 still get here by an older permission or a replay. Then it is refused here.
+
+The users that ``pmp publishers add`` made are in the store. They may only report for dispensers.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 from functools import lru_cache
 from types import MappingProxyType
+from typing import Final
 
 from messages.envelope import UNKNOWN_SENDER, Envelope
 from messages.errors import Misconfigured, NotAuthorised
 from messages.message import GROUPS, Message, kinds
+
+ADDED_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
+"""The name of an added user. It has no dot, because the user ``a`` owns the queues ``a.…``."""
+_ADDED_FAMILY: Final = "dispensation."
+
+
+def added_kinds() -> tuple[str, ...]:
+    """Return the kinds that an added user may send."""
+    return tuple(kind for kind in kinds() if kind.startswith(_ADDED_FAMILY))
 
 
 class Publishers:
@@ -43,7 +56,8 @@ class Publishers:
                     raise Misconfigured(f"PMP_PUBLISHERS: no kind is named {pattern} (publisher {user}).")
         self._allowed = MappingProxyType(dict(allowed))
         self._speaks_for = MappingProxyType({user: frozenset(groups) for user, groups in (speaks_for or {}).items()})
-        self._may_send = lru_cache(maxsize=1000)(self._matches)  # each message asks
+        self._is_in_table = lru_cache(maxsize=1000)(self._matches)  # each message asks
+        self._added: set[str] = set()
         if missing := [user for user in allowed if user not in self._speaks_for and self._needs_groups(user)]:
             raise Misconfigured(
                 f"PMP_SPEAKS_FOR does not say for whom these broker users may speak: {', '.join(missing)}. "
@@ -58,8 +72,16 @@ class Publishers:
         return bool(self._allowed)
 
     def __contains__(self, user: object) -> bool:
-        """Return whether the table has this broker user."""
-        return user in self._allowed
+        """Return whether the table has this broker user, or it is known to be added."""
+        return user in self._allowed or user in self._added
+
+    def may_be_added(self, users: Iterable[str]) -> set[str]:
+        """Return those of these broker users about which only the store can tell."""
+        return {user for user in users if user not in self._allowed and ADDED_NAME.fullmatch(user)}
+
+    def learn(self, asked: set[str], added: set[str]) -> None:
+        """Note which of the users that the store was asked about are added ones now."""
+        self._added = (self._added - asked) | added
 
     def kinds_of(self, user: str) -> tuple[str, ...]:
         """Return the kinds that a broker user may send for at least one group."""
@@ -81,6 +103,8 @@ class Publishers:
                 "The property user_id is missing. Set it to your broker user (rule 61).", field="user_id"
             )
         if not self._may_send(envelope.sender, envelope.kind):
+            if envelope.sender in self._added:
+                raise NotAuthorised(f"This sender may send only {_ADDED_FAMILY}* (rule 61).", field="type")
             raise NotAuthorised(
                 "This sender may not send messages of this kind (rule 61). "
                 f"The setting PMP_PUBLISHERS says what the broker user {envelope.sender} may send.",
@@ -102,6 +126,9 @@ class Publishers:
                 f"The setting PMP_SPEAKS_FOR says for whom the broker user {sender} may speak.",
                 field=field,
             )
+
+    def _may_send(self, user: str, kind: str) -> bool:
+        return kind.startswith(_ADDED_FAMILY) if user in self._added else self._is_in_table(user, kind)
 
     def _may_speak_for(self, user: str, group: str) -> bool:
         return group == "anyone" or group in self._speaks_for.get(user, ())

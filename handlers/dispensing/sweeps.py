@@ -13,7 +13,7 @@ from handlers.dispensing.deadlines import Overdue, overdue
 from handlers.dispensing.parsing import check_rules
 from handlers.dispensing.reports import label
 from handlers.sweeps import daily
-from store.dispensing import dispensers, submissions
+from store.dispensing import dispensers, publishers, submissions
 from store.dispensing.submissions import UncorrectedSubmission
 
 _FAULT_FACTS = ("check", "prescription", "fill_date", "field", "message", "for_vendor")
@@ -29,10 +29,11 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
     by_address: dict[str, list[UncorrectedSubmission]] = {}
     async for page in pages:
         known = await dispensers.by_number(tx, {one.dispenser for one in page}) or {}
+        added = await publishers.active_among(tx, programme.publishers.may_be_added(one.sender for one in page))
         for one in page:
             contact = known[one.dispenser].contact_email if one.dispenser in known else None
             address = (contact or one.contact) if one.contact else programme.submitters.get(one.sender, contact)
-            if address and _may_send(programme, one.sender):
+            if address and (one.sender in added or _may_send(programme, one.sender)):
                 by_address.setdefault(address, []).append(one)
     for address, files in by_address.items():
         faults = await submissions.open_faults(tx, [one.seq for one in files], most=policy.faults_listed_max)
@@ -42,8 +43,10 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
 
 def _may_send(programme: Programme, sender: str) -> bool:
     """Return whether the sender may send records at all (rule 61). A process without a list of publishers does not know."""
-    publishers = programme.publishers
-    return not publishers or any(kind.startswith("dispensation.") for kind in publishers.kinds_of(sender))
+    table = programme.publishers
+    if not table:
+        return True
+    return sender in set(table) and any(kind.startswith("dispensation.") for kind in table.kinds_of(sender))
 
 
 def _remind(

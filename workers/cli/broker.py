@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Annotated
 from urllib.parse import unquote, urlsplit
 
 from cyclopts import App, Parameter
 
-from handlers.publishers import Publishers
+from handlers.publishers import Publishers, added_kinds
 from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, permissions_of
 from workers.broker.findings import remedy
@@ -15,10 +16,14 @@ from workers.broker.management import vhost_of
 from workers.broker.topology import plan
 from workers.cli.app import AT_FAULT, GOOD, AsJson, DryRun, broker_url, site_settings
 from workers.cli.output import counted, print_json, print_list, print_table, say, say_folded
+from workers.cli.publishers import add, added_publishers, password, remove
 from workers.factory import examine_broker, management_of, renderer_of
 
 topology_app = App(name="topology", help="Show the queues, exchanges and policies that RabbitMQ needs, or create them.")
-publishers_app = App(name="publishers", help="Show who may send which messages (PMP_PUBLISHERS).")
+publishers_app = App(name="publishers", help="Show who may send which messages. Add or remove a pharmacy's login.")
+publishers_app.command(add)
+publishers_app.command(password)
+publishers_app.command(remove)
 
 
 async def doctor(*, json: AsJson = False) -> int:
@@ -103,10 +108,12 @@ def list_(*, json: AsJson = False) -> None:
     settings = site_settings()
     publishers = Publishers(settings.publishers, settings.speaks_for)
     kinds = {user: publishers.kinds_of(user) for user in publishers}
+    added = {user: numbers for user, numbers in asyncio.run(added_publishers(settings)).items() if user not in kinds}
     if json:
-        print_json(kinds)
+        print_json(kinds | dict.fromkeys(added, added_kinds()))
         return
     rows = [(user, kind) for user, allowed in kinds.items() for kind in allowed]
+    rows += [(user, f"dispensation.* for {', '.join(numbers) or 'no dispenser'}") for user, numbers in added.items()]
     print_table("Publishers", ["broker user", "may send"], rows, empty="nobody may send anything (PMP_PUBLISHERS)")
 
 

@@ -49,7 +49,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "strengths": ("drugs:strengths", "Set the strengths of opioids that are loaded as drugs."),
         "doctor": ("broker:doctor", "Check whether RabbitMQ is set up correctly."),
         "topology": ("broker:topology_app", "Show the queues, exchanges and policies of RabbitMQ, or create them."),
-        "publishers": ("broker:publishers_app", "Show who may send which messages."),
+        "publishers": ("broker:publishers_app", "Show who may send which messages. Add or remove a pharmacy's login."),
         "settings": ("site:settings", "List every setting with its value and meaning."),
         "keys": ("site:app", "Create, list and retire the keys that protect passwords and stored reports."),
         "roles": ("site:roles", "List the roles of users: what they need, and what they may do."),

@@ -27,6 +27,7 @@ from messages.envelope import Envelope
 from messages.errors import Permanent
 from messages.message import Message, sealed_fields
 from store.contract import Store, Transaction
+from store.dispensing import publishers
 from store.messaging import deferred, inbox
 from store.messaging.inbox import Claimed
 from workers.consuming.answers import accepted
@@ -85,11 +86,19 @@ class Processor:
 
     async def finish(self, attempt: Attempt, decision: Wait | Dead) -> None:
         """Store the decision about the messages. No handler runs."""
+        await self._learn_senders(attempt)
         await self._commit(attempt, [await self._decided(envelope, decision) for envelope in attempt.envelopes])
 
     async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
         """Do the slow work before the transaction. Messages are prepared one at a time, so other queues get a thread, too."""
+        await self._learn_senders(attempt)
         return [await self._prepare_one(envelope, attempt) for envelope in attempt.envelopes]
+
+    async def _learn_senders(self, attempt: Attempt) -> None:
+        """Ask the store about senders that the settings do not name, so that an added or removed one counts at once."""
+        known = self.programme.publishers
+        if asked := known.may_be_added(envelope.sender for envelope in attempt.envelopes):
+            known.learn(asked, await self.store.read(lambda tx: publishers.active_among(tx, asked)))
 
     async def _prepare_one(self, envelope: Envelope, attempt: Attempt) -> PreparedMessage:
         try:

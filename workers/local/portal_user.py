@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import hmac
 from typing import Final
-from urllib.parse import quote, urlsplit
+from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
 from messages.message import GROUPS
 from workers import factory
-from workers.broker.definitions import permissions_of
-from workers.broker.management import vhost_of
+from workers.broker import users
 from workers.settings import Settings
 
 PORTAL_USER: Final = "pmp-portal"
@@ -30,13 +29,10 @@ async def add_portal_user(settings: Settings) -> SecretStr:
     """Create the user in the private broker, or bring its permissions up to date. Return its address."""
     url, management = settings.amqp_url.get_secret_value(), factory.management_of(settings)
     assert management is not None
-    parts, vhost = urlsplit(url), vhost_of(url)
+    parts = urlsplit(url)
     password = hmac.digest((parts.password or "").encode(), PORTAL_USER.encode(), "sha256").hex()[
         :32
     ]  # the same in each run
-    await management.ask("PUT", f"users/{PORTAL_USER}", body={"password": password, "tags": ""})
-    for name, entries in permissions_of({PORTAL_USER: settings.publishers[PORTAL_USER]}, vhost=vhost).items():
-        assert isinstance(entries, list)
-        assert isinstance(entries[0], dict)
-        await management.ask("PUT", f"{name.replace('_', '-')}/{quote(vhost, safe='')}/{PORTAL_USER}", body=entries[0])
+    await users.put_user(management, PORTAL_USER, password)
+    await users.permit(management, PORTAL_USER, settings.publishers[PORTAL_USER])
     return SecretStr(parts._replace(netloc=f"{PORTAL_USER}:{password}@{parts.netloc.rpartition('@')[2]}").geturl())

@@ -1,0 +1,68 @@
+"""Store the broker users that an operator has added, and the dispensers for which they report (rule 61)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final, Literal
+
+from store.contract import Transaction
+from store.paging import paged
+
+State = Literal["unknown", "active", "removed"]
+"""``removed``: the right has ended, but RabbitMQ may still have the user."""
+_PAGE: Final = 1000
+
+
+async def state_of(tx: Transaction, name: str) -> State:
+    """Return whether this broker user was added."""
+    row = await tx.row("publishers.get", name=name)
+    if row is None:
+        return "unknown"
+    return "removed" if row["is_removed"] else "active"
+
+
+async def active_among(tx: Transaction, names: Collection[str]) -> set[str]:
+    """Return those of these broker users that were added and not removed."""
+    return {name for name in names if await state_of(tx, name) == "active"}
+
+
+async def with_dispensers(tx: Transaction) -> Mapping[str, Sequence[str]]:
+    """Return all active publishers, each with its dispensers."""
+    pages = paged(tx, "publishers.page", page=_PAGE, after={"after": ("name", "")})
+    return {row["name"]: await dispensers_of(tx, row["name"]) async for rows in pages for row in rows}
+
+
+async def dispensers_of(tx: Transaction, name: str) -> Sequence[str]:
+    """Return the dispensers that have this broker user among their submitters."""
+    return [row["dispenser"] for row in await tx.rows("publishers.dispensers", name=name)]
+
+
+async def add(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
+    """Let a broker user report for these registered dispensers, besides those that it has."""
+    await tx.run("publishers.put", name=name, is_removed=0)
+    for dispenser in sorted(dispensers):
+        await _set_submitter(tx, dispenser, name, is_allowed=True)
+
+
+async def remove(tx: Transaction, name: str) -> None:
+    """End the right of a broker user, and take it from the submitters of all dispensers."""
+    await tx.run("publishers.put", name=name, is_removed=1)
+    for dispenser in await dispensers_of(tx, name):
+        await _set_submitter(tx, dispenser, name, is_allowed=False)
+
+
+async def forget(tx: Transaction, name: str) -> None:
+    """Forget a removed publisher, after RabbitMQ has deleted its user."""
+    await tx.run("publishers.forget", name=name)
+
+
+async def _set_submitter(tx: Transaction, dispenser: str, name: str, *, is_allowed: bool) -> None:
+    row = await tx.row("publishers.submitters", dispenser=dispenser)
+    assert row is not None  # Dispensers are never deleted.
+    submitters = [one for one in json.loads(row["submitters"]) if one != name]
+    if is_allowed:
+        submitters.append(name)
+    await tx.run("publishers.set_submitters", dispenser=dispenser, submitters=json.dumps(submitters))
+    await tx.run("dispensers.forget_submitters", dispenser=dispenser)
+    await tx.insert_all("dispensers.put_submitter", [(sender, dispenser) for sender in sorted({*submitters})])

@@ -1,0 +1,24 @@
+-- name: get
+SELECT is_removed FROM publishers WHERE name = :name
+
+-- name: page
+SELECT name FROM publishers WHERE name > :after AND is_removed = 0 ORDER BY name LIMIT :most
+
+-- name: put
+INSERT INTO publishers (name, is_removed) VALUES (:name, :is_removed)
+ON CONFLICT (name) DO UPDATE SET is_removed = excluded.is_removed
+
+-- name: forget
+DELETE FROM publishers WHERE name = :name AND is_removed = 1
+
+-- name: dispensers
+SELECT dispenser FROM dispenser_submitters WHERE sender = :name ORDER BY dispenser
+
+-- name: submitters sqlite
+SELECT submitters FROM dispensers WHERE dispenser = :dispenser
+
+-- name: submitters postgres
+SELECT submitters FROM dispensers WHERE dispenser = :dispenser FOR UPDATE
+
+-- name: set_submitters
+UPDATE dispensers SET submitters = :submitters WHERE dispenser = :dispenser

@@ -1,0 +1,174 @@
+"""`pmp publishers add`, `password` and `remove`: a pharmacy's login, without a restart.
+
+The store changes first, and RabbitMQ second. If a command fails in between, the same command finishes the work.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Mapping, Sequence
+from typing import Annotated
+from urllib.parse import unquote, urlsplit
+
+from cyclopts import Parameter
+
+from handlers.publishers import ADDED_NAME, added_kinds
+from messages.errors import Invalid, Misconfigured, Transient
+from messages.typed import plain_number
+from store.contract import Store, Transaction
+from store.dispensing import dispensers, publishers
+from store.operations.audit import record_act
+from workers.broker import users
+from workers.broker.management import Management
+from workers.cli.app import AsJson, Why, WrongUse, broker_url, decision, existing_store, site_settings, store_to_change
+from workers.cli.output import hint, print_json, say
+from workers.factory import management_of
+from workers.operator_actions import Decision
+from workers.settings import Settings
+
+Name = Annotated[str, Parameter(help="The user name of the login, such as main-street-pharmacy.")]
+_PASSWORD_BYTES = 16  # In hexadecimal, so that the password needs no quoting in a URL or a shell.
+
+
+async def add(
+    name: Name,
+    /,
+    *,
+    dispenser: Annotated[
+        list[str],
+        Parameter(
+            negative="",
+            consume_multiple=True,
+            help="The DEA, NPI or NCPDP numbers of the dispensers that it reports for.",
+        ),
+    ],
+    why: Why,
+    json: AsJson = False,
+) -> None:
+    """Create the login of a pharmacy or gateway, and print its password once. It works at once over AMQP, HTTP and SFTP.
+
+    If it was added before, it gets these dispensers too, and keeps its password.
+    """
+    if not dispenser:
+        raise WrongUse("--dispenser needs at least one number.")
+    settings = site_settings()
+    decided, management = decision(settings, why), _management(settings, name)
+    async with store_to_change(settings) as store:
+        state = await store.read(lambda tx: publishers.state_of(tx, name))
+        has_login = await users.has_user(management, name)
+        if has_login and state == "unknown":
+            raise Invalid(f"RabbitMQ has a user {name} that `pmp publishers add` did not create. Choose another name.")
+        if state == "removed":  # Its old password must not work again.
+            await users.delete_user(management, name)
+            has_login = False
+
+        async def unit(tx: Transaction) -> Sequence[str]:
+            named = await _registered(tx, dispenser)
+            await publishers.add(tx, name, named)
+            await _record(tx, "publisher added", f"{name} for {' '.join(named)}", decided)
+            return await publishers.dispensers_of(tx, name)
+
+        reports_for = await store.write(unit)
+        password = None if has_login else secrets.token_hex(_PASSWORD_BYTES)
+        await _set_login(management, settings, name, password)
+    if json:
+        print_json({"name": name, "dispensers": reports_for, "password": password})
+        return
+    say(f"{name} may report for {', '.join(reports_for)}.")
+    if password is None:
+        say(f"Its password stays. `pmp publishers password {name}` makes a new one.")
+    else:
+        _show(password)
+
+
+async def password(name: Name, /, *, why: Why, json: AsJson = False) -> None:
+    """Give an added login a new password, and print it once. The old one stops working, also on open connections."""
+    settings = site_settings()
+    decided, management = decision(settings, why), _management(settings, name)
+    new = secrets.token_hex(_PASSWORD_BYTES)
+    async with store_to_change(settings) as store:
+        await _require(store, name, ("active",))
+        await store.write(lambda tx: _record(tx, "publisher password changed", name, decided))
+        await users.delete_user(management, name)  # A new password alone would close no connection.
+        await _set_login(management, settings, name, new)
+    if json:
+        print_json({"name": name, "password": new})
+    else:
+        _show(new)
+
+
+async def remove(name: Name, /, *, why: Why, json: AsJson = False) -> None:
+    """Delete an added login. Its stored fills stay. Its messages that still wait become dead letters."""
+    settings = site_settings()
+    decided, management = decision(settings, why), _management(settings, name)
+
+    async def unit(tx: Transaction) -> None:
+        await publishers.remove(tx, name)
+        await _record(tx, "publisher removed", name, decided)
+
+    async with store_to_change(settings) as store:
+        await _require(store, name, ("active", "removed"))
+        await store.write(unit)
+        try:
+            await users.delete_user(management, name)
+        except (Transient, Misconfigured):
+            hint(f"The workers now refuse {name}, but RabbitMQ still has its login. Repeat this command.")
+            raise
+        await store.write(lambda tx: publishers.forget(tx, name))
+    if json:
+        print_json({"name": name, "removed": True})
+    else:
+        say(f"{name} is removed.")
+
+
+async def added_publishers(settings: Settings) -> Mapping[str, Sequence[str]]:
+    """Return the added logins with their dispensers. If the store cannot be read, warn and return none."""
+    try:
+        async with existing_store(settings) as store:
+            return await store.read(publishers.with_dispensers)
+    except (Misconfigured, Transient) as error:
+        hint(f"warning: Logins from `pmp publishers add` are left out. {error}")
+        return {}
+
+
+def _management(settings: Settings, name: str) -> Management:
+    """Return the management API, if these commands may change a user of this name."""
+    if not ADDED_NAME.fullmatch(name):
+        raise WrongUse("A name has up to 64 letters, digits, - and _, and begins with a letter or a digit.")
+    if name in settings.publishers or name == unquote(urlsplit(broker_url(settings)).username or ""):
+        raise WrongUse(f"{name} is in the settings (PMP_PUBLISHERS or PMP_AMQP_URL). This command does not change it.")
+    management = management_of(settings)
+    if management is None:
+        raise Misconfigured("Set PMP_MANAGEMENT_URL, with a RabbitMQ user that has the tag administrator.")
+    return management
+
+
+async def _require(store: Store, name: str, states: Sequence[publishers.State]) -> None:
+    if await store.read(lambda tx: publishers.state_of(tx, name)) not in states:
+        raise Invalid(f"No login {name} was added. `pmp publishers list` shows all.")
+
+
+async def _registered(tx: Transaction, typed: Sequence[str]) -> Sequence[str]:
+    numbers = [plain_number(one) for one in typed]
+    known = await dispensers.by_number(tx, numbers) or {}
+    if unknown := [number for number in numbers if number not in known]:
+        raise Invalid(
+            f"No dispenser is registered as {', '.join(unknown)}. Nothing was changed. "
+            "Register it with `pmp import dispensers` or `pmp publish dispenser.registered`."
+        )
+    return sorted({one.dispenser for one in known.values()})
+
+
+async def _set_login(management: Management, settings: Settings, name: str, new_password: str | None) -> None:
+    if new_password is not None:
+        await users.put_user(management, name, new_password)
+    await users.permit(management, name, added_kinds(), others=settings.publishers)
+
+
+async def _record(tx: Transaction, act: str, about: str, decided: Decision) -> None:
+    await record_act(tx, act, about, operator=decided.operator, why=decided.why, now=decided.now())
+
+
+def _show(new_password: str) -> None:
+    say(f"Password: {new_password}")
+    say("It is shown only now. Give it to the sender by a safe way.")
