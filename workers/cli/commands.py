@@ -22,6 +22,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "submit": ("submit:submit", "Send ASAP files and show each report."),
         "publish": ("kinds:publish", "Send one message from a file."),
         "import": ("importing.commands:app", "Bring the data of an earlier system, and invite its users."),
+        "export": ("export:export", "Write a table into a CSV file that `pmp import` reads."),
         "kinds": ("kinds:app", "List the kinds of messages. Show how to send one."),
         "status": ("status:status", "Show whether everything runs, and what needs a person."),
         "health": ("health:health", "Say in one line whether something needs a person, for Nagios."),

@@ -60,7 +60,9 @@ class State:
         return self.portal.counted.rows(query)
 
     def mails(self):
-        query = "SELECT name, destination FROM outbox WHERE channel = 'mail' AND destination NOT LIKE 'admin%' ORDER BY no"
+        query = (
+            "SELECT name, destination FROM outbox WHERE channel = 'mail' AND destination NOT LIKE 'admin%' ORDER BY no"
+        )
         return self.rows(query)
 
     async def days_pass(self, days):

@@ -1,0 +1,34 @@
+"""Find the names behind patient ids. An id is a keyed hash (rule 113), so only the patient's fills can tell."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from datetime import date
+
+from handlers.patient_keys import Person, is_animal, key_and_part
+from handlers.reviews.namesakes import entry_in
+from messages.patient import IdentifyingFacts
+from store.contract import Transaction
+from store.history import fills
+
+
+async def patients_named(tx: Transaction, patient_ids: Collection[str]) -> Mapping[str, IdentifyingFacts]:
+    """Return each patient as the newest active fill names them. A patient without one is left out."""
+    rows = await fills.newest(tx, {key_and_part(one)[0] for one in patient_ids})
+    found: dict[str, IdentifyingFacts] = {}
+    for row in sorted(rows, key=lambda row: str(row["filled_on"])):
+        entry = entry_in(row)
+        found |= dict.fromkeys((entry.key, *entry.ids), _facts(Person(*row[6:12])))
+    # A review by facts has the part of a ZIP code that no fill needs to have. The key then decides.
+    return {one: facts for one in patient_ids if (facts := found.get(one) or found.get(key_and_part(one)[0]))}
+
+
+def _facts(person: Person) -> IdentifyingFacts:
+    return IdentifyingFacts.model_construct(
+        last_name=person.last_name,
+        first_name=person.first_name,
+        date_of_birth=date.fromisoformat(person.born_on),
+        gender="F" if person.gender == "F" else "M" if person.gender == "M" else "U",
+        zip=person.zip,
+        species="02" if is_animal(person.species) else "01",
+    )

@@ -1,0 +1,60 @@
+-- name: dispensers
+SELECT dispenser, name, kind, facility, dea, npi, ncpdp, submitters, contact_email, contact_phone, closed_on FROM dispensers
+WHERE dispenser > :dispenser ORDER BY dispenser LIMIT :most
+
+-- name: licenses
+SELECT number_key, status, lapses_on, as_of, holder_name, holder_email, npi FROM credentials
+WHERE credential = 'csp' AND number_key > :number_key ORDER BY number_key LIMIT :most
+
+-- name: accounts
+SELECT a.no, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.approved_at,
+    r.applicant, t.trained_on
+FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
+LEFT JOIN trainings AS t ON t.registration_id = a.account_id
+WHERE a.no > :no ORDER BY a.no LIMIT :most
+
+-- name: numbers
+SELECT credential, number_key FROM held_credentials WHERE account_id = :account_id
+
+-- name: suspension
+-- That of an administrator comes first: no renewed credential ends it.
+SELECT cause, until_on FROM suspensions WHERE account_id = :account_id AND ended_at IS NULL ORDER BY cause LIMIT 1
+
+-- name: documents
+SELECT document, location, media_type, size_bytes, sha256 FROM registration_documents
+WHERE registration_id = :account_id AND state = 'accepted' ORDER BY no
+
+-- name: delegates
+-- A delegate whose registration is still open has no account yet.
+SELECT l.no, l.delegate_id, l.supervisor_id, l.decided_at
+FROM delegate_links AS l JOIN accounts AS a ON a.account_id = l.delegate_id
+WHERE l.no > :no AND l.state = 'approved' ORDER BY l.no LIMIT :most
+
+-- name: fills
+-- Fills outside the period count for the page, without their text. So no page reads the whole table to find a few.
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, marks,
+    CASE WHEN filled_on >= :from_on AND filled_on <= :to_on THEN original END AS original
+FROM dispensations
+WHERE (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill)
+    > (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill)
+ORDER BY dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill LIMIT :most
+
+-- name: reviews
+-- This and the next two are in the order of patients, so that the fills which name a patient are read once.
+SELECT patient_key, reviewed_on, no, part, also_key, reviewer_id, prescriber_id, reviewed_at FROM reviews
+WHERE (patient_key, reviewed_on, no) > (:patient_key, :reviewed_on, :no) ORDER BY patient_key, reviewed_on, no LIMIT :most
+
+-- name: releases
+SELECT patient_id, seq, released_at AS looked_at, 'history' AS seen, account_id, on_behalf_of, role, case_number, reason,
+    request_id
+FROM history_releases WHERE (patient_id, seq) > (:patient_id, :seq) ORDER BY patient_id, seq LIMIT :most
+
+-- name: queries
+SELECT patient_key, asked_at, no, patient_key || part AS patient_id, asked_at AS looked_at, 'query' AS seen,
+    requester_id AS account_id, on_behalf_of, '' AS role, case_number, '' AS reason, '' AS request_id
+FROM patient_queries WHERE (patient_key, asked_at, no) > (:patient_key, :asked_at, :no)
+ORDER BY patient_key, asked_at, no LIMIT :most
+
+-- name: merges
+SELECT no, decided_at, act, undone_seq, decided_by, reason, patient_key, to_patient_id FROM patient_links
+WHERE no > :no ORDER BY no LIMIT :most

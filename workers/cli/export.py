@@ -1,0 +1,115 @@
+"""`pmp export`: write one table of the store into a file that only its owner can read."""
+
+from __future__ import annotations
+
+import csv
+import os
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import date
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Literal, TextIO
+
+from cyclopts import Parameter
+
+from handlers.policy import Policy
+from handlers.switching.exports import TABLES, Lines, Table
+from messages.errors import Invalid
+from messages.typed import read_date
+from store.contract import Row, Store, Transaction
+from store.operations.audit import record_act
+from store.switching.exports import Query
+from workers.cli.app import AsJson, Why, WrongUse, decision, site_settings, store_to_change
+from workers.cli.output import counted, hint, print_json, progress_bar, say
+
+What = Literal["dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups"]
+
+
+async def export(
+    what: Annotated[What, Parameter(help="The table. lookups says who looked at whom.")],
+    file: Annotated[Path, Parameter(help="The new CSV file.")],
+    /,
+    *,
+    why: Why,
+    from_on: Annotated[str, Parameter(name="--from", help="Only fills that were filled on this day or later.")] = "",
+    to_on: Annotated[str, Parameter(name="--to", help="Only fills that were filled on this day or earlier.")] = "",
+    json: AsJson = False,
+) -> None:
+    """Write a table as CSV, in the form that `pmp import` reads. Only you can read the file, and the audit trail has the act."""
+    if (from_on or to_on) and what != "fills":
+        raise WrongUse("--from and --to are only for fills.")
+    period = _day(from_on, "--from") or date.min, _day(to_on, "--to") or date.max
+    if period[0] > period[1]:
+        raise WrongUse("--from is after --to.")
+    settings = site_settings()
+    decided, table = decision(settings, why), TABLES[what]
+    about = f"{what} from {period[0]} to {period[1]}" if from_on or to_on else what
+    written = left_out = 0
+    async with store_to_change(settings) as store:
+
+        async def record(act: str, text: str) -> None:
+            await store.write(
+                lambda tx: record_act(tx, act, text, operator=decided.operator, why=why, now=decided.now())
+            )
+
+        with _new_private_file(file) as out, progress_bar(f"Export {what}", quiet=json) as bar:
+            await record("export begun", about)  # A killed export leaves data on the disk, too.
+            writer = csv.writer(out)
+            writer.writerow(table.header)
+            async for lines in _pages(store, table, period, settings.programme):
+                complete = [line for line in lines if line is not None]
+                writer.writerows(complete)
+                written, left_out = written + len(complete), left_out + len(lines) - len(complete)
+                bar.move_to(written)
+        await record("export finished", f"{about}: {counted(written, 'row')}")
+    if json:
+        print_json({"what": what, "written": written, "left_out": left_out})
+    else:
+        say(f"Wrote {counted(written, 'row')} to {file}.")
+    if left_out:
+        hint(f"Left out: {counted(left_out, 'review')} of patients without a fill. The store has no name for them.")
+
+
+def _day(text: str, option: str) -> date | None:
+    try:
+        return read_date(text) if text else None
+    except ValueError as error:
+        raise WrongUse(f"{option} {error}.") from None
+
+
+async def _pages(store: Store, table: Table, period: tuple[date, date], policy: Policy) -> AsyncIterator[Lines]:
+    async def read(query: Query, last: Row | None, tx: Transaction) -> tuple[Sequence[Row], Lines]:
+        rows = await query.rows(tx, last, period)
+        return rows, await table.lines_of(tx, rows, policy)
+
+    for query in table.queries:
+        rows, lines = await store.read(partial(read, query, None))
+        while rows:
+            yield lines
+            rows, lines = await store.read(partial(read, query, rows[-1]))
+
+
+@contextmanager
+def _new_private_file(file: Path) -> Iterator[TextIO]:
+    """Provide a file for the owner alone. It gets its name when it is complete, so that no part passes for the whole."""
+    if os.path.lexists(file):
+        raise Invalid(f"{file} exists. An export replaces no file.")
+    part = file.with_name(f"{file.name}.part")
+    try:
+        descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    except FileExistsError:
+        raise Invalid(f"{part} exists. Another export runs, or one was killed: then delete that file.") from None
+    except OSError as error:
+        raise Invalid(f"{file} cannot be written: {error.strerror}.") from None
+    try:
+        # Without the byte order mark, Excel would not read it as UTF-8.
+        with os.fdopen(descriptor, "w", encoding="utf-8-sig", newline="") as out:
+            yield out
+            out.flush()
+            os.fsync(descriptor)
+        part.rename(file)
+    except OSError as error:
+        raise Invalid(f"{file} cannot be written: {error.strerror}.") from None
+    finally:
+        part.unlink(missing_ok=True)
