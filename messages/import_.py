@@ -30,6 +30,7 @@ from messages.message import (
     Reference,
     Result,
     ShortLine,
+    person,
 )
 from messages.patient import IdentifyingFacts
 from messages.registration import Applicant, MediaType, Sha256
@@ -70,6 +71,8 @@ class ImportedRows(Result):
 class ImportStarted(Message):
     """An operator begins an import. The audit trail keeps who it is, and why."""
 
+    about = ""
+    acted_by = person()
     rights = allow()
     returns = StartedImport
     sample = '{"what": "accounts", "operator": "robin", "why": "Switch from the earlier system"}'
@@ -92,6 +95,8 @@ class ImportInvitations(Message):
     At most ``per_day`` are sent a day, today too. With 0, those that are not sent yet are dropped.
     """
 
+    about = ""
+    acted_by = person()
     rights = allow()
     returns = PlannedInvitations
     sample = '{"per_day": 2000}'
@@ -102,6 +107,8 @@ class ImportInvitations(Message):
 class Batch(Message):
     """The base class of messages with rows of one table."""
 
+    about = ""
+    acted_by = person()
     rights = allow()
     returns = ImportedRows
     can_refusal_lapse: ClassVar[bool] = True

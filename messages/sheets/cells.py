@@ -12,6 +12,7 @@ from typing import Final
 from messages.typed import read_date
 
 _ROUNDED: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
+_BREAKS: Final = re.compile(r"[\t\r\n]+")
 _TIME: Final = re.compile(r"[ T](\d{1,2}):(\d\d)(?::(\d\d)(?:\.\d+)?)? ?([AP]M)?$", re.IGNORECASE)
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 LOST_ZEROS: Final = "is too short. A spreadsheet may have dropped its leading zeros: format the column as text"
@@ -35,10 +36,10 @@ def text_of(value: object) -> str:
 
 
 def plain(text: str) -> str:
-    """Return the text, unless it is a long number that a spreadsheet has rounded, such as ``1.23457E+09``."""
+    """Return the text on one line. Refuse a long number that a spreadsheet has rounded, such as ``1.23457E+09``."""
     if _ROUNDED.fullmatch(text):
         raise ValueError("was rounded by a spreadsheet, so digits are lost: format the column as text")
-    return text
+    return _BREAKS.sub(" ", text)
 
 
 def whole_number(text: str) -> int:

@@ -140,7 +140,7 @@ class Settings(WebSettings):
     publishers: dict[str, tuple[str, ...]] = Field(
         default_factory=dict,
         description='For each broker user the kinds that it may send (rule 61), such as {"portal": ["registration.*", '
-        '"ticket.opened"]}. The user of a private broker may send all.',
+        '"ticket.opened"]}. The pattern * leaves out import.*. The user of a private broker may send all.',
     )
     speaks_for: dict[str, tuple[Group, ...]] = Field(
         default_factory=dict,

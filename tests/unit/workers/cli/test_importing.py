@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from handlers.one_time_codes import code_at
 from handlers.publishers import Publishers, all_rights
 from messages.account import AccountLoginAttempted, AccountLoginSucceeded
 from messages.credential import CredentialChanged
@@ -23,6 +24,7 @@ from messages.sheets.tables import ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, RE
 from tests.helpers.people import OFFICER, own_numbers
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher, Portal, portal_in
+from tests.portal.test_signing_in import key_of, publish
 from workers.cli.importing import commands, run
 from workers.cli.importing.batches import SheetReader, load_column_map
 from workers.cli.importing.run import Options
@@ -186,10 +188,10 @@ async def test_a_shifted_row_stays_refused_until_somebody_has_looked_at_it(state
 
 async def test_a_stopped_import_continues_and_a_refused_row_gets_another_try(state, monkeypatch):
     rows = [{"csp_number": f"CSP.{n}", "name": "Kim Birch", "status": "active"} for n in range(600)]
-    publish = state.publisher.publish_body
+    send = state.publisher.publish_body
 
     async def lose_the_second_batch(kind, *arguments, **options):
-        await publish(kind, *arguments, **options)
+        await send(kind, *arguments, **options)
         if state.publisher.kinds.count("import.licenses") == 2:
             raise BrokerAway("No answer.")
 
@@ -212,11 +214,11 @@ async def test_a_stopped_import_continues_and_a_refused_row_gets_another_try(sta
 async def test_a_second_import_of_a_dispenser_keeps_what_was_added_here(state):
     await state.portal.does(DispenserRegistered, **PHARMACY, submitters=["gateway"])
     exempt = PHARMACY | {"exemption": "inpatient", "exempt_from_on": "2020-01-01", "closed_on": "2022-06-30"}
-    rows = [exempt, exempt, PHARMACY | {"name": "New Name"}, PHARMACY | {"ncpdp": "700006"}, PHARMACY | {"dea": ""}]
+    rows = [exempt, exempt, PHARMACY | {"name": "New\r\nName"}, PHARMACY | {"ncpdp": "700006"}, PHARMACY | {"dea": ""}]
     stored, repeated, reasons = await state.imports("dispensers", rows)
     assert (stored, repeated) == (2, 1)
-    assert "leading zeros" in reasons[5]
-    assert "at least one of dea" in reasons[6]
+    assert "leading zeros" in reasons[6]
+    assert "at least one of dea" in reasons[7]
     assert state.rows("SELECT name, submitters, closed_on FROM dispensers") == [
         ("New Name", '["gateway"]', "2022-06-30")
     ]
@@ -253,6 +255,24 @@ async def test_each_active_user_is_invited_once_and_no_more_than_asked_a_day(sta
     await state.imports("accounts", [account("LATER")])
     await state.days_pass(1)
     assert state.mails() == [("account.invited", f"{name}@example.org") for name in "abcde"]
+
+
+async def test_an_invited_user_sets_a_password_and_passes_both_gates(state):
+    portal, address, password = state.portal, "doc@example.org", "Lighthouse-Keeper7"
+    await publish(portal, "2027")
+    await state.imports("accounts", [account("DOC")])
+    await state.invites(1)
+    browser = await (await portal.browser()).open(await portal.link(address, "Set a password"))
+    await browser.press("Send the link", {"E-mail address": address})
+    await browser.open(link := await portal.link(address, "Set a new password"))
+    await browser.press("Set", {"Link from": link, "New password": password, "Confirm": password})
+    await browser.press("Sign in", {"E-mail address": address, "Password": password})
+    await browser.press("Add the app", {"Code": code_at(key_of(browser), portal.clock())})
+    await browser.follow("I have saved my codes")
+    await browser.press("Accept", {"I have read": True})
+    assert (await browser.open("/account")).path == "/account"
+    told = ["account.invited", "account.password_reset", "account.password_changed", "account.factor_added"]
+    assert state.mails() == [(name, address) for name in told]
 
 
 async def test_the_pattern_for_everything_does_not_allow_an_import(state):
