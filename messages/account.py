@@ -15,6 +15,7 @@ from messages.message import (
     Message,
     Moment,
     OptionalSealed,
+    OrBlank,
     PersonName,
     Phone,
     Prose,
@@ -193,7 +194,7 @@ class AccountFactorRemoved(FromAdministrator):
     refusals = codes(no_factor=("The account has no second factor.", "There is nothing to do."))
     sample = '{"account_id": "REG-1", "administrator": "admin@example.org", "reason": "Lost phone. We called back."}'
 
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
 
 
 class AccountProfileChanged(FromUser):
@@ -206,13 +207,13 @@ class AccountProfileChanged(FromUser):
     events = publishes("account.eligibility_in_question", "account.profile_changed")
     returns = ChangedProfile
 
-    first_name: PersonName | None = None
-    last_name: PersonName | None = None
-    facility: Line | None = None
-    job: Line | None = None
+    first_name: OrBlank[PersonName] = None
+    last_name: OrBlank[PersonName] = None
+    facility: OrBlank[Line] = None
+    job: OrBlank[Line] = None
     employment: Literal["employed", "self_employed", "on_leave", "ended", "retired"] | None = None
     role: Literal["kept", "given_up"] | None = None
-    phone: Phone | None = None
+    phone: OrBlank[Phone] = None
 
     @model_validator(mode="after")
     def _reports_something(self) -> AccountProfileChanged:
@@ -271,7 +272,7 @@ class AccountSuspended(FromAdministrator):
     returns = StateOfAccount
 
     ground: Ground
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
     until: Day | None = None
 
 
@@ -283,7 +284,7 @@ class AccountRevoked(FromAdministrator):
     returns = StateOfAccount
 
     ground: Ground
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
 
 
 class AccountDeactivated(FromAdministrator):
@@ -294,7 +295,7 @@ class AccountDeactivated(FromAdministrator):
     returns = StateOfAccount
 
     ground: Literal["on_request", "left_profession", "not_eligible", "other"]
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
 
 
 class AccountReinstated(FromAdministrator):
@@ -304,7 +305,7 @@ class AccountReinstated(FromAdministrator):
     events = publishes("account.reinstated")
     returns = StateOfAccount
 
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
 
 
 class AccountTermsPublished(Message):

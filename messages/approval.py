@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from pydantic import model_validator
+from pydantic import StringConstraints, model_validator
 
 from messages.message import (
     Day,
@@ -12,12 +12,15 @@ from messages.message import (
     Items,
     Line,
     Message,
+    OrBlank,
     Part,
     Prose,
     Reference,
     ShortLine,
     codes,
+    from_text,
     person,
+    plain_line,
     publishes,
 )
 from messages.registration import Sha256
@@ -53,7 +56,7 @@ class ApprovalSupervisorDecided(Message):
     registration_id: Reference
     supervisor: Email
     decision: Literal["approve", "refuse"]
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
 
 
 class ApprovalDocumentJudged(FromAdministrator):
@@ -86,8 +89,8 @@ class ApprovalAdministratorDecided(FromAdministrator):
     )
 
     decision: Literal["approve", "reject", "want_information"]
-    reason: Prose | None = None
-    question: Prose | None = None
+    reason: OrBlank[Prose] = None
+    question: OrBlank[Prose] = None
     form_version: Sha256 | None = None
     numbers_confirmed: bool | None = None
 
@@ -101,9 +104,9 @@ class ApprovalAdministratorDecided(FromAdministrator):
 
 
 class ListedPerson(Part):
-    """Describe a person on an agency's list."""
+    """Describe a person on an agency's list. The address decides who is listed, so the name may be empty."""
 
-    name: Line
+    name: Annotated[str, StringConstraints(max_length=200), from_text(plain_line)]
     email: Email
 
 

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from pydantic import StringConstraints
-
+from messages.formats import Format
 from messages.history import AnswerKey
-from messages.message import Day, Items, Message, Moment, Part, Reference, codes, person
+from messages.message import Day, Items, Message, Moment, Part, Reference, codes, from_text, person
 from messages.results import StoredCards
 from messages.rights import allow
 
-CardNumber = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$")]
+CardNumber = Annotated[
+    str,
+    Format(r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$", "must have up to 40 letters, digits, spaces or dashes, like MM-123456"),
+    from_text(str.strip),
+]
 """A number as it is on the card. Comparisons ignore case, spaces and dashes."""
 
 

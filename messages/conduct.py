@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from messages.message import Email, Line, Message, Prose, Reference, ShortLine, codes, person, publishes
+from messages.message import Email, Line, Message, OrBlank, Prose, Reference, ShortLine, codes, person, publishes
 from messages.results import NewConductCase
 from messages.rights import allow
 
@@ -44,10 +44,10 @@ class ConductReported(Message):
     case_id: Reference
     what: What
     text: Prose
-    reporter_name: ShortLine | None = None
-    reporter_email: Email | None = None
+    reporter_name: OrBlank[ShortLine] = None
+    reporter_email: OrBlank[Email] = None
     account_id: Reference | None = None
-    account_email: Email | None = None
+    account_email: OrBlank[Email] = None
 
 
 class ConductReferred(FromAdministrator):
@@ -58,7 +58,7 @@ class ConductReferred(FromAdministrator):
 
     agency: Line
     agency_email: Email
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
 
 
 class ConductNoted(FromAdministrator):
@@ -74,4 +74,4 @@ class ConductOutcomeRecorded(FromAdministrator):
     events = publishes("conduct.outcome_recorded")
 
     outcome: Finding
-    text: Prose | None = None
+    text: OrBlank[Prose] = None

@@ -4,13 +4,36 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from pydantic import StringConstraints, model_validator
+from pydantic import BeforeValidator, Field, ValidationError, model_validator
 
-from messages.message import Day, Email, Items, Line, Message, Moment, Part, Reference, ShortLine, codes, publishes
+from messages.formats import Format
+from messages.message import (
+    ANY_CASE,
+    Day,
+    Email,
+    Items,
+    Line,
+    Message,
+    Moment,
+    OrBlank,
+    Part,
+    Reference,
+    ShortLine,
+    codes,
+    from_text,
+    publishes,
+)
 from messages.results import AppliedCredential, AppliedRoster
 from messages.rights import allow
 
-Number = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9 .\-/]{0,39}$")]
+Number = Annotated[
+    str,
+    Format(
+        r"^[A-Za-z0-9][A-Za-z0-9 .\-/]{0,39}$",
+        "must have up to 40 letters, digits, spaces, dots, dashes or slashes, like CSP.0012345",
+    ),
+    from_text(str.strip),
+]
 """A number as the licensing system writes it. Comparisons ignore case, spaces, dots and dashes."""
 
 Status = Literal["active", "lapsed", "suspended", "surrendered", "revoked"]
@@ -31,10 +54,10 @@ class CredentialChanged(Message):
     returns = AppliedCredential
 
     credential: Literal["csp", "dea", "license"]
-    status: Status
+    status: Annotated[Status, ANY_CASE]
     account_id: Reference | None = None
     number: Number | None = None
-    expires_on: Day | None = None
+    expires_on: OrBlank[Day] = None
     as_of: Moment | None = None
 
     @model_validator(mode="after")
@@ -54,16 +77,43 @@ class CspHolder(Part):
 
     csp_number: Number
     name: Line
-    email: Email | None = None
-    npi: ShortLine | None = None
-    status: Status = "active"
-    expires_on: Day | None = None
+    email: OrBlank[Email] = None
+    npi: OrBlank[ShortLine] = None
+    status: Annotated[Status, ANY_CASE] = "active"
+    expires_on: OrBlank[Day] = None
+
+
+class PartlyReadHolder(CspHolder):
+    """A holder without the cells that could not be read. ``left_out`` names them."""
+
+    left_out: tuple[str, ...] = Field(exclude=True)
+
+
+def _without_wrong_cells(given: object) -> object:
+    """Read a holder, and leave out wrong cells that do not decide whether the registration is valid."""
+    if not isinstance(given, dict):
+        return given
+    try:
+        return CspHolder.model_validate(given)
+    except ValidationError as error:
+        wrong = {fault["loc"][0] for fault in error.errors()}
+    left_out = tuple(name for name in ("name", "email", "npi", "expires_on") if name in wrong)
+    rest = given | dict.fromkeys(left_out) | {"name": "-"}
+    try:
+        holder = CspHolder.model_validate(rest)
+    except ValidationError:
+        return given  # the roster is refused, with all faults
+    if "expires_on" in left_out and holder.status == "active":
+        return given
+    name = "" if "name" in left_out else given["name"].strip()
+    return PartlyReadHolder.model_construct(**vars(holder) | {"name": name, "left_out": left_out})
 
 
 class CredentialRosterReceived(Message):
     """The licensing system lists holders of CSP registrations (rule 5).
 
-    A long list arrives in several messages.
+    A long list arrives in several messages. A holder's status is stored even if ``name``, ``email`` or ``npi`` is wrong, or the
+    ``expires_on`` of a registration that has ended.
     """
 
     rights = allow()
@@ -71,4 +121,4 @@ class CredentialRosterReceived(Message):
     returns = AppliedRoster
 
     as_of: Moment
-    holders: Annotated[tuple[CspHolder, ...], Items(5000, least=1)]
+    holders: Annotated[tuple[Annotated[CspHolder, BeforeValidator(_without_wrong_cells)], ...], Items(5000, least=1)]

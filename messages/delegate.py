@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from messages.message import Email, Items, Message, Prose, Reference, codes, person, publishes
+from messages.message import Email, Items, Message, OrBlank, Prose, Reference, codes, person, publishes
 from messages.rights import allow
 
 
@@ -40,7 +40,7 @@ class DelegateDecided(Message):
     delegate: Email
     supervisor: Email
     decision: Literal["approve", "refuse"]
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
     linked_id: Reference | None = None
 
 
@@ -60,7 +60,7 @@ class DelegateUnlinked(Message):
     delegate: Email
     supervisor: Email
     by: Literal["delegate", "supervisor"]
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
     linked_id: Reference | None = None
 
 

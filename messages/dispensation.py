@@ -17,6 +17,7 @@ from pydantic import ConfigDict, Field, ValidationInfo, field_validator
 
 from messages.asap.severities import RECORD_CHECKS
 from messages.dispensation_details import (
+    WHOLE,
     Additional,
     Asap,
     Code,
@@ -31,7 +32,21 @@ from messages.dispensation_details import (
 from messages.dispenser import Number
 from messages.envelope import ASAP
 from messages.list import ListPage, Mark
-from messages.message import Day, Email, Items, Line, Message, Moment, Part, Reference, codes, person, publishes
+from messages.message import (
+    ANY_CASE,
+    Day,
+    Email,
+    Items,
+    Line,
+    Message,
+    Moment,
+    OrBlank,
+    Part,
+    Reference,
+    codes,
+    person,
+    publishes,
+)
 from messages.results import RecordVerdict, SubmissionReport
 from messages.rights import allow
 
@@ -71,7 +86,7 @@ class DispensationFileUploaded(Message):
     refuses_with = SubmissionReport
 
     contact: Email
-    file_name: Line | None = None
+    file_name: OrBlank[Line] = None
     content: bytes = Field(repr=False)
 
 
@@ -163,24 +178,24 @@ class Prescriber(Part):
 class Record(Part):
     """Describe one dispensing. It has the fields of the ASAP segments PHA, PAT, DSP, PRE, CDI and AIR (rule 45)."""
 
-    status: Annotated[Literal["new", "revise", "void"], Asap("DSP01")] = "new"
+    status: Annotated[Literal["new", "revise", "void"], ANY_CASE, Asap("DSP01")] = "new"
     dispenser: Dispenser
     patient: Patient
     prescriber: Prescriber
     prescription_number: Annotated[Text, Asap("DSP02")]
     written_on: Annotated[Day, Asap("DSP03")]
-    refills_authorized: Annotated[int, Field(ge=0, le=99), Asap("DSP04")]
+    refills_authorized: Annotated[int, Field(ge=0, le=99), WHOLE, Asap("DSP04")]
     filled_on: Annotated[Day, Asap("DSP05")]
-    fill_number: Annotated[int, Field(ge=0, le=99), Asap("DSP06")]
+    fill_number: Annotated[int, Field(ge=0, le=99), WHOLE, Asap("DSP06")]
     product_qualifier: Annotated[Code, Asap("DSP07")] = "01"
     product_id: Annotated[Text | None, Asap("DSP08")] = None
     quantity: Annotated[Quantity, Asap("DSP09")]
-    days_supply: Annotated[int, Field(ge=0, le=999), Asap("DSP10")]
+    days_supply: Annotated[int, Field(ge=0, le=999), WHOLE, Asap("DSP10")]
     dosage_units: Annotated[Code | None, Asap("DSP11")] = None
     origin: Annotated[Code | None, Asap("DSP12")] = None
-    partial_fill: Annotated[int, Field(ge=0, le=99), Asap("DSP13")] = 0
+    partial_fill: Annotated[int, Field(ge=0, le=99), WHOLE, Asap("DSP13")] = 0
     payment_type: Annotated[Code, Asap("DSP16")]
-    sold_on: Annotated[Day | None, Asap("DSP17")] = None
+    sold_on: Annotated[OrBlank[Day], Asap("DSP17")] = None
     treatment_type: Annotated[Code | None, Asap("DSP24")] = None
     diagnosis: Annotated[Text | None, Asap("DSP25")] = None
     details: Details | None = None

@@ -6,15 +6,37 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Annotated
 
-from pydantic import Field, StringConstraints
+from pydantic import BeforeValidator, Field, StringConstraints
 
-from messages.message import Day, Part
+from messages.formats import Format
+from messages.message import Day, OrBlank, Part
 
-Code = Annotated[str, StringConstraints(pattern=r"^[0-9]{2}$")]
-Text = Annotated[str, StringConstraints(min_length=1, max_length=200, pattern=r"^[^\x00-\x1f\x7f]+$")]
-Sig = Annotated[str, StringConstraints(min_length=1, max_length=2000, pattern=r"^[^\x00-\x1f\x7f]+$")]
-Time = Annotated[str, StringConstraints(pattern=r"^([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z$")]
+Code = Annotated[
+    str,
+    Format(r"^[0-9]{2}$", "must be a code of two digits, like 01", tolerated=r"^[ \xa0]{0,20}[0-9]{0,2}[ \xa0]{0,20}$"),
+]
+Text = Annotated[
+    str,
+    StringConstraints(max_length=200),
+    Format(
+        r"^[^\x00-\x1f\x7f]+$",
+        "must be one line, without tabs or other control characters",
+        tolerated=r"^[^\x00-\x1f\x7f]*$",
+    ),
+]
+Sig = Annotated[
+    str,
+    StringConstraints(max_length=2000),
+    Format(
+        r"^[^\x00-\x1f\x7f]+$",
+        "must be one line, without tabs or other control characters",
+        tolerated=r"^[^\x00-\x1f\x7f]*$",
+    ),
+]
+Time = Annotated[str, Format(r"^([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z$", "must be a time in UTC like 14:30:00Z")]
 """A time of day in UTC, in the format of ASAP 5.0 (TM)."""
+WHOLE = BeforeValidator(lambda value: int(value) if isinstance(value, float) and value.is_integer() else value)
+"""Takes 30.0 for 30, as JSON Schema does."""
 Amount = Annotated[Decimal, Field(ge=0, max_digits=11, strict=False)]
 Quantity = Annotated[Decimal, Field(gt=0, max_digits=11, strict=False)]
 
@@ -84,7 +106,7 @@ class PrescriberDetails(Part):
 class Ingredient(Part):
     """Describe one ingredient of a compound (ASAP CDI). ``number`` counts 1, 2, 3."""
 
-    number: Annotated[int, Field(ge=0, le=99), Asap("CDI01")]
+    number: Annotated[int, Field(ge=0, le=99), WHOLE, Asap("CDI01")]
     product_qualifier: Annotated[Code, Asap("CDI02")] = "01"
     product_id: Annotated[Text, Asap("CDI03")]
     quantity: Annotated[Quantity, Asap("CDI04")]
@@ -155,7 +177,7 @@ class Carrier(Part):
     relationship: Code | None = None
     last_name: Text | None = None
     first_name: Text | None = None
-    date_of_birth: Day | None = None
+    date_of_birth: OrBlank[Day] = None
     address: Text | None = None
     address_2: Text | None = None
     city: Text | None = None

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from pydantic import StringConstraints, model_validator
+from pydantic import model_validator
 
+from messages.formats import Format
 from messages.message import (
     Day,
     Dea,
@@ -26,7 +27,11 @@ from messages.results import RegisteredDispenser
 from messages.rights import allow
 from messages.typed import plain_number
 
-Number = Annotated[str, StringConstraints(pattern=r"^[A-Z0-9]{7,10}$"), from_text(plain_number)]
+Number = Annotated[
+    str,
+    Format(r"^[A-Z0-9]{7,10}$", "must be a DEA number, NPI or NCPDP number, like AB1234563"),
+    from_text(plain_number),
+]
 """Any of a registered dispenser's numbers: DEA, NPI or NCPDP."""
 
 Exempt = Literal["inpatient", "treatment", "short_supply", "administered", "sample"]

@@ -4,18 +4,41 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 
-from pydantic import Field, StringConstraints, model_validator
+from pydantic import Field, model_validator
 
-from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person, publishes
+from messages.formats import Format
+from messages.message import (
+    Day,
+    Email,
+    Items,
+    Message,
+    OrBlank,
+    Part,
+    Prose,
+    Reference,
+    ShortLine,
+    Zip,
+    codes,
+    from_text,
+    person,
+    publishes,
+)
 from messages.registration import Sha256
 from messages.results import DisallowedQuery
 from messages.rights import allow
+from messages.typed import plain_registrant
 
-Coordinate = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_-]{43}$")]
+Coordinate = Annotated[
+    str, Format(r"^[A-Za-z0-9_-]{43}$", "must be 32 bytes in base64url without padding (43 characters)")
+]
 """One coordinate of a public key: 32 bytes in base64url without padding."""
 
 
-RegistrantNumber = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9-]{5,20}$")]
+RegistrantNumber = Annotated[
+    str,
+    Format(r"^[A-Za-z0-9-]{5,20}$", "must be a DEA number, NPI or NCPDP number, like AB1234563"),
+    from_text(plain_registrant),
+]
 """A DEA number, an NPI, or the NCPDP number of a pharmacy."""
 
 Number = Annotated[int, Field(ge=1, le=999)]
@@ -50,9 +73,9 @@ class Criteria(Part):
     last_name: ShortLine
     first_name: ShortLine
     date_of_birth: Day
-    middle_name: ShortLine | None = None
+    middle_name: OrBlank[ShortLine] = None
     gender: Literal["F", "M", "U"] | None = None
-    zip: ShortLine | None = None
+    zip: OrBlank[Zip] = None
 
 
 class Animal(Part):
@@ -62,7 +85,7 @@ class Animal(Part):
     """
 
     name: ShortLine | None = None
-    date_of_birth: Day | None = None
+    date_of_birth: OrBlank[Day] = None
 
 
 class Period(Part):
@@ -101,9 +124,9 @@ class HistoryRequested(Message):
     requester: Reference
     on_behalf_of: Reference | None = None
     is_current_patient: bool = False
-    case_number: ShortLine | None = None
-    date_of_death: Day | None = None
-    reason: Prose | None = None
+    case_number: OrBlank[ShortLine] = None
+    date_of_death: OrBlank[Day] = None
+    reason: OrBlank[Prose] = None
     patient: Criteria
     animal: Animal | None = None
     period: Period | None = None
@@ -146,7 +169,7 @@ class HistoryRequestDecided(Message):
     request_id: Reference
     administrator: Email
     decision: Literal["approve", "deny"]
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
     period: Period | None = None
 
 
@@ -190,7 +213,7 @@ class HistoryActivityRequested(Message):
     requester: Reference
     prescriber: RegistrantNumber | None = None
     pharmacy: RegistrantNumber | None = None
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
     period: Period | None = None
     answer_key: AnswerKey
 

@@ -6,6 +6,7 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field, JsonValue, StringConstraints, model_validator
 
+from messages.formats import Format
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
 from messages.lists.accounts import ListedAccount
@@ -15,7 +16,7 @@ from messages.lists.programme import ListedProgramme
 from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
 from messages.lists.today import TodaySection
-from messages.message import Day, Email, Line, Message, Moment, Reference, ShortLine, codes, person
+from messages.message import Day, Email, Line, Message, Moment, OrBlank, Reference, ShortLine, codes, person
 from messages.registration import Applicant
 from messages.rights import allow
 
@@ -45,7 +46,11 @@ ListName = Literal[
 ]
 PUBLIC_LISTS: Final = frozenset({"programme", "terms"})
 """The lists that need no reader."""
-Mark = Annotated[str, StringConstraints(max_length=200, pattern=r"^[\x20-\x7e]+$")]
+Mark = Annotated[
+    str,
+    StringConstraints(max_length=200),
+    Format(r"^[\x20-\x7e]+$", "must be a text from an earlier page, in printable ASCII"),
+]
 """The place where a page begins, from ``next`` in the page before."""
 
 
@@ -81,7 +86,7 @@ class ListRequested(Message):
     only: Mark | None = None
     after: Mark | None = None
     state: ShortLine | None = None
-    search: Line | None = None
+    search: OrBlank[Line] = None
     answer_key: AnswerKey
 
     @property

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from pydantic import StringConstraints
-
+from messages.formats import Format
 from messages.message import Email, Message, Moment, Prose, codes, person
 from messages.rights import allow
 
 Permanence = Literal["permanent", "transient"]
-MailStatus = Annotated[str, StringConstraints(pattern=r"^[245]\.[0-9]{1,3}\.[0-9]{1,3}$")]
+MailStatus = Annotated[str, Format(r"^[245]\.[0-9]{1,3}\.[0-9]{1,3}$", "must be a status like 5.1.1")]
 """A status code (RFC 3463), such as ``5.1.1``: no such mailbox. The server's text is left out, because it may be personal."""
 
 

@@ -28,9 +28,11 @@ from pydantic_core import CoreSchema, PydanticCustomError, PydanticKnownError, c
 
 import messages
 from messages.envelope import JSON
+from messages.formats import Format
 from messages.identifiers import FIRST_YEAR
 from messages.rights import Rights
 from messages.typed import (
+    PHONE_ADVICE,
     PHONE_PATTERN,
     plain_phone,
     plain_zip,
@@ -204,7 +206,8 @@ def from_text(read: Callable[[str], object]) -> BeforeValidator:
 
 def _day(text: str) -> date:
     try:
-        return read_date(text)
+        is_iso = len(text) == 10 and text[4] == text[7] == "-"  # every record has four dates, so this way must be short
+        return date.fromisoformat(text) if is_iso else read_date(text)
     except ValueError:
         raise PydanticKnownError("date_type") from None
 
@@ -222,6 +225,11 @@ def _one_line(value: str) -> str:
     return value.strip() or value
 
 
+def plain_line(text: str) -> str:
+    """Return a cell of a table as one line: a line break or another control character becomes a blank."""
+    return _CONTROL_OR_BREAK.sub(" ", text).strip()
+
+
 def person_name(value: str) -> str:
     """Return the name, or refuse it: e-mails show it, and mail programs turn web and e-mail addresses into links."""
     if _LINK.search(value):
@@ -235,11 +243,14 @@ def _prose(value: str) -> str:
     return value
 
 
+ANY_CASE = from_text(lambda text: text.strip().lower())
+"""Takes ``ACTIVE`` for ``active``, in a choice of words that comes from another system's table."""
+
 _Value = TypeVar("_Value")
 OrBlank = Annotated[_Value | None, from_text(lambda text: text if text.strip() else None)]
 """A value that may be missing. An empty text or blanks are no value, as in a form or a table.
 
-It is not for a field that names who acts or narrows a question: there, a value that got lost must not widen the message.
+It is not for a field that names who acts: there, a value that got lost must not widen the sender's rights.
 """
 
 Email = Annotated[
@@ -259,7 +270,7 @@ ShortLine = Annotated[str, StringConstraints(min_length=1, max_length=60), After
 PersonName = Annotated[ShortLine, AfterValidator(person_name)]
 """The name of a person, or a part of it; never something that becomes a link in an e-mail."""
 
-Phone = Annotated[str, StringConstraints(max_length=60, pattern=PHONE_PATTERN), from_text(plain_phone)]
+Phone = Annotated[str, StringConstraints(max_length=60), Format(PHONE_PATTERN, PHONE_ADVICE), from_text(plain_phone)]
 """A telephone number, with or without an extension. E-mails show it, so it can never be a link."""
 
 Dea = Annotated[str, StringConstraints(min_length=9, max_length=9), from_text(read_dea)]
@@ -283,7 +294,13 @@ Prose = Annotated[str, StringConstraints(min_length=1, max_length=4000), AfterVa
 LongProse = Annotated[str, StringConstraints(min_length=1, max_length=50_000), AfterValidator(_prose)]
 """A text of several pages."""
 
-Reference = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._:-]{0,63}$")]
+Reference = Annotated[
+    str,
+    Format(
+        r"^[A-Za-z0-9][A-Za-z0-9._:-]{0,63}$",
+        "must have up to 64 letters, digits, dots, dashes, colons or underscores, like REG-2026-1",
+    ),
+]
 """An id that the sender chose, for example of a registration, account or ticket."""
 
 
@@ -315,6 +332,9 @@ Moment = Annotated[
     AwareDatetime, Field(ge=datetime(FIRST_YEAR, 1, 1, tzinfo=UTC), lt=datetime(9999, 12, 31, tzinfo=UTC))
 ]
 """A date and time with its time zone. It is stored as UTC."""
+
+AnyDay = Annotated[date, from_text(_day)]
+"""A date, also as people write it: 1/31/1980."""
 
 Day = Annotated[date, Field(ge=date(FIRST_YEAR, 1, 1)), from_text(_day)]
 """A date without a time. The year 9999 may stand for "without end"."""

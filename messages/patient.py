@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from pydantic import Field, StringConstraints, model_validator
+from pydantic import Field, model_validator
 
+from messages.formats import Format
 from messages.history import AnswerKey
-from messages.message import Day, Email, Items, Message, Part, Prose, Reference, ShortLine, codes, person
+from messages.message import Day, Email, Items, Message, OrBlank, Part, Prose, Reference, ShortLine, Zip, codes, person
 from messages.results import MergedPatient, OnePatient, SeparatePatients
 from messages.rights import allow
 
-PatientKey = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}$")]
+PatientKey = Annotated[str, Format(r"^[0-9a-f]{32}$", "must have 32 hexadecimal digits in lower case (0 to 9, a to f)")]
 """The key that the programme computes from the identifying facts."""
-PatientId = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}([0-9a-f]{8})?$")]
+PatientId = Annotated[
+    str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must have 32 or 40 hexadecimal digits in lower case (0 to 9, a to f)")
+]
 """A patient's id in answers: the key. If two persons share the key, eight digits follow."""
 
 ProposalNumber = Annotated[int, Field(ge=1)]
@@ -27,7 +30,7 @@ class IdentifyingFacts(Part):
     first_name: ShortLine
     date_of_birth: Day
     gender: Literal["F", "M", "U"]
-    zip: ShortLine
+    zip: Zip
     species: Literal["01", "02"] = "01"
 
 
@@ -141,7 +144,7 @@ class PatientMixReported(Message):
 
     request_id: Reference
     requester: Reference
-    text: Prose | None = None
+    text: OrBlank[Prose] = None
 
 
 class PatientProposalsListed(Message):

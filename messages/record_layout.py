@@ -13,11 +13,12 @@ from datetime import date
 from decimal import Decimal
 from functools import cache
 from types import MappingProxyType
-from typing import Any, Final, NamedTuple, get_args
+from typing import Any, Final, NamedTuple, TypeVar, get_args
 
 from messages.asap.faults import Fault
+from messages.asap.plain import plain_value, with_suffix_apart
 from messages.asap.table import table
-from messages.dispensation import Record
+from messages.dispensation import Prescriber, Record
 from messages.dispensation_details import Asap, Ingredient
 from messages.message import Part
 
@@ -71,6 +72,30 @@ def to_segment(segment: str, values: Mapping[str, object], model: type[Part]) ->
     into = {segment: list(_BLANK[segment])}
     _fill(_tree(model), values, into)
     return into[segment]
+
+
+_Part = TypeVar("_Part", bound=Part)
+
+
+def folded(part: _Part) -> _Part:
+    """Return a record, or a part of it, with each text stripped and folded as in a file."""
+    return _folded(part, _tree(type(part)))
+
+
+def _folded(part: _Part, tree: _Tree) -> _Part:
+    plain: dict[str, Any] = {}
+    for name, value in vars(part).items():
+        place = tree[name]
+        if not isinstance(place, _AsapField):
+            if isinstance(value, tuple):
+                plain[name] = tuple(_folded(one, place) for one in value)
+            elif value is not None:
+                plain[name] = _folded(value, place)
+        elif place.write is str and isinstance(value, str):
+            plain[name] = plain_value(f"{place.segment}{place.position:02}", value)
+    if isinstance(part, Prescriber) and part.dea:
+        plain["dea"], plain["dea_suffix"] = with_suffix_apart(plain["dea"], plain.get("dea_suffix", ""))
+    return part.model_copy(update=plain)
 
 
 def with_json_names(fault: Fault) -> Fault:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from datetime import date
 from typing import Annotated, Literal
 
 from pydantic import AfterValidator, Field, StringConstraints, model_validator
 
+from messages.formats import Format
 from messages.message import (
+    AnyDay,
     Email,
     Items,
     Line,
     Message,
     Moment,
+    OrBlank,
     Part,
     Prose,
     Reference,
@@ -28,8 +30,12 @@ from messages.rights import allow
 DocumentName = Literal["identity_form", "photo_id", "other"]
 """The notarised identity form, a copy of a photo ID, or another document that was asked for (rule 4)."""
 
-Sha256 = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{64}$")]
-MediaType = Annotated[str, StringConstraints(max_length=100, pattern=r"^[a-z0-9.+-]+/[a-z0-9.+-]+$")]
+Sha256 = Annotated[str, Format(r"^[0-9a-f]{64}$", "must have 64 hexadecimal digits in lower case (0 to 9, a to f)")]
+MediaType = Annotated[
+    str,
+    StringConstraints(max_length=100),
+    Format(r"^[a-z0-9.+-]+/[a-z0-9.+-]+$", "must be a media type in lower case, like application/pdf"),
+]
 Supervisors = Annotated[tuple[Email, ...], Items(20)]
 
 
@@ -38,22 +44,22 @@ class Applicant(Part):
 
     first_name: ShortLine
     last_name: ShortLine
-    middle_name: ShortLine | None = None
-    date_of_birth: date | None = None
-    phone: ShortLine | None = None
-    specialty: Line | None = None
-    employer_name: Line | None = None
-    employer_address: Line | None = None
-    agency_name: Line | None = None
-    badge_number: ShortLine | None = None
-    csp_number: ShortLine | None = None
-    dea_number: ShortLine | None = None
-    npi: ShortLine | None = None
-    license_number: ShortLine | None = None
-    license_type: ShortLine | None = None
-    ncpdp: ShortLine | None = None
-    institution_dea_number: ShortLine | None = None
-    institution_dea_suffix: ShortLine | None = None
+    middle_name: OrBlank[ShortLine] = None
+    date_of_birth: OrBlank[AnyDay] = None
+    phone: OrBlank[ShortLine] = None
+    specialty: OrBlank[Line] = None
+    employer_name: OrBlank[Line] = None
+    employer_address: OrBlank[Line] = None
+    agency_name: OrBlank[Line] = None
+    badge_number: OrBlank[ShortLine] = None
+    csp_number: OrBlank[ShortLine] = None
+    dea_number: OrBlank[ShortLine] = None
+    npi: OrBlank[ShortLine] = None
+    license_number: OrBlank[ShortLine] = None
+    license_type: OrBlank[ShortLine] = None
+    ncpdp: OrBlank[ShortLine] = None
+    institution_dea_number: OrBlank[ShortLine] = None
+    institution_dea_suffix: OrBlank[ShortLine] = None
 
 
 def _has_names(form: Applicant) -> Applicant:
@@ -187,7 +193,7 @@ class RegistrationInformationSupplied(FromApplicant):
     )
     events = publishes("registration.information_supplied")
 
-    answer: Prose | None = None
+    answer: OrBlank[Prose] = None
     applicant: Form | None = None
     supervisors: Supervisors = ()
 

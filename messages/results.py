@@ -85,7 +85,7 @@ class AppliedRoster(AppliedCredential):
     news: int
     """How many holders had a newer status than the stored one."""
     wrong: tuple[str, ...]
-    """The fields at fault, such as `holders.3.npi`. These holders are left out."""
+    """The fields at fault, such as `holders.3.npi`. These values are left out, and the holders' status is stored."""
 
 
 class StoredAgencyList(Result):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from messages.message import Message, Moment, Reference, ShortLine, codes, person, publishes
+from messages.message import Message, Moment, OrBlank, Reference, ShortLine, codes, person, publishes
 from messages.patient import NamedPatient
 from messages.results import DisallowedQuery, OnePatient
 from messages.rights import allow
@@ -59,7 +59,7 @@ class ReviewRequested(Message):
     requester: Reference
     patient: NamedPatient
     on_behalf_of: Reference | None = None
-    case_number: ShortLine | None = None
+    case_number: OrBlank[ShortLine] = None
 
 
 class ReviewCaseOpened(AboutCase):

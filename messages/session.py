@@ -6,13 +6,14 @@ import hashlib
 from datetime import date
 from typing import Annotated, Literal
 
-from pydantic import StringConstraints
-
+from messages.formats import Format
 from messages.message import Email, Message, Reference, Result, Sealed, codes, person, publishes
 from messages.results import RefusedLogin
 from messages.rights import allow
 
-SessionHash = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{64}$")]
+SessionHash = Annotated[
+    str, Format(r"^[0-9a-f]{64}$", "must have 64 hexadecimal digits in lower case (0 to 9, a to f)")
+]
 """The SHA-256 of a session's secret, in hex. The portal makes the secret from 256 random bits, and only the browser keeps it."""
 
 Right = Literal[

@@ -8,7 +8,19 @@ from __future__ import annotations
 
 from typing import Literal
 
-from messages.message import Email, Line, Message, PersonName, Phone, Prose, Reference, codes, person, publishes
+from messages.message import (
+    Email,
+    Line,
+    Message,
+    OrBlank,
+    PersonName,
+    Phone,
+    Prose,
+    Reference,
+    codes,
+    person,
+    publishes,
+)
 from messages.results import NewTicket
 from messages.rights import allow
 
@@ -43,7 +55,7 @@ class TicketOpened(Message):
     category: Category
     requester_name: PersonName
     requester_email: Email
-    requester_phone: Phone | None = None
+    requester_phone: OrBlank[Phone] = None
     subject: Line
     description: Prose
 
@@ -101,7 +113,7 @@ class TicketClosed(FromStaff):
     refusals = codes("ticket_closed", "ticket_not_resolved")
     events = publishes("ticket.closed")
 
-    reason: Prose | None = None
+    reason: OrBlank[Prose] = None
 
 
 class TicketReopened(FromStaff):

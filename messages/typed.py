@@ -7,6 +7,7 @@ an example, and never repeats the value. Each ``plain_…`` returns what it cann
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import date
 from typing import Final
 
@@ -65,6 +66,14 @@ def read_ncpdp(text: str) -> str:
     return number
 
 
+def plain_registrant(text: str) -> str:
+    """Return the number of a prescriber or a pharmacy, of whichever kind it is."""
+    for read in (read_prescriber_dea, read_npi, read_ncpdp):
+        with suppress(ValueError):
+            return read(text)
+    return text.strip()
+
+
 def plain_phone(text: str) -> str:
     """Return a phone number as it was written, but with ordinary dashes and one way to write an extension."""
     number = text.translate(_DASHES).strip().replace("/", "-")
@@ -75,10 +84,16 @@ def plain_phone(text: str) -> str:
 
 def read_phone(text: str) -> str:
     """Return a phone number that can be dialed."""
-    number = plain_phone(text)
-    if not _PHONE.fullmatch(number) or sum(map(str.isdecimal, number)) < _PHONE_DIGITS_MIN:
+    if not _PHONE.fullmatch(number := read_phone_with_remark(text)):
         raise ValueError(PHONE_ADVICE)
     return number
+
+
+def read_phone_with_remark(text: str) -> str:
+    """Return a phone number that may have words with it, as registration forms allow: ``860-555-0123 (cell)``."""
+    if sum(map(str.isdecimal, text)) < _PHONE_DIGITS_MIN:
+        raise ValueError(PHONE_ADVICE)
+    return plain_phone(text)
 
 
 def plain_zip(text: str) -> str:
@@ -98,8 +113,6 @@ def read_date(text: str) -> date:
     """Return the date of 1980-01-31, 1/31/1980 or 19800131. A year of two digits could mean two people, so it is refused."""
     text = text.strip()
     if parts := _YEAR_FIRST.fullmatch(text) or _MONTH_FIRST.fullmatch(text) or _AS_IN_ASAP.fullmatch(text):
-        try:
+        with suppress(ValueError):
             return date(int(parts["year"]), int(parts["month"]), int(parts["day"]))
-        except ValueError:
-            pass
     raise ValueError("must be a date like 1980-01-31 or 1/31/1980")

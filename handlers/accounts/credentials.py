@@ -13,8 +13,9 @@ from handlers.accounts.suspensions import apply_credentials
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
-from messages.identifiers import dea_is_valid, npi_is_valid
+from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
+from messages.identifiers import dea_is_valid
+from messages.typed import read_npi, split_dea
 from store.accounts import accounts, credentials
 from store.accounts.credentials import CredentialStatus
 
@@ -48,7 +49,7 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
 async def _number(context: HandlerContext[CredentialChanged]) -> str:
     message = context.message
     if message.number is not None:
-        if message.credential == "dea" and not dea_is_valid(credentials.normalise_number(message.number)):
+        if message.credential == "dea" and not dea_is_valid(split_dea(message.number)[0]):
             raise Refuse("not_a_dea_number", "The number is no DEA number: its check digit is wrong.", field="number")
         return message.number
     assert message.account_id is not None  # the model asks for one of the two
@@ -62,27 +63,33 @@ async def _number(context: HandlerContext[CredentialChanged]) -> str:
 async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Done:
     """Store the status of many CSP registrations, and apply it to the accounts that need them (rules 5, 21).
 
-    The answer names holders with a wrong NPI. They are left out.
+    The answer names the cells that cannot be read. Only these are left out, so that no revocation is lost.
     """
     as_of = min(context.message.as_of, context.now)
     reported_on = context.policy.local_date(as_of)
     statuses, wrong = list[CredentialStatus](), list[JsonValue]()
     for number, holder in enumerate(context.message.holders):
-        if holder.npi is None or npi_is_valid(holder.npi):
-            statuses.append(_status(holder, as_of, reported_on))
-        else:
-            wrong.append(f"holders.{number}.npi")
+        status, left_out = _status(holder, as_of, reported_on)
+        statuses.append(status)
+        wrong += [f"holders.{number}.{name}" for name in left_out]
     news = await credentials.store_all(context.tx, statuses, context.seq)
     changed = await _apply_changes(context)
     context.publish("credential.roster_received", {"holders": len(statuses), "as_of": as_of.isoformat()})
     return Done({"news": news, "accounts_changed": changed, "wrong": wrong})
 
 
-def _status(holder: CspHolder, as_of: datetime, reported_on: date) -> CredentialStatus:
+def _status(holder: CspHolder, as_of: datetime, reported_on: date) -> tuple[CredentialStatus, list[str]]:
+    """Return what to store of a holder, and the names of the cells that cannot be read."""
+    left_out, npi = list(holder.left_out) if isinstance(holder, PartlyReadHolder) else [], ""
+    try:
+        npi = read_npi(holder.npi) if holder.npi else ""
+    except ValueError:
+        left_out.append("npi")
     ends_on = lapses_on(holder.status, holder.expires_on, reported_on)
-    return CredentialStatus(
-        "csp", holder.csp_number, holder.status, ends_on, as_of, holder.name, holder.email or "", holder.npi or ""
+    status = CredentialStatus(
+        "csp", holder.csp_number, holder.status, ends_on, as_of, holder.name, holder.email or "", npi
     )
+    return status, left_out
 
 
 async def _apply_changes(context: AnyContext) -> int:

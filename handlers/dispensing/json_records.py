@@ -7,7 +7,7 @@ from datetime import date, datetime
 from functools import lru_cache
 from operator import itemgetter
 from types import MappingProxyType
-from typing import Final
+from typing import Any, Final, TypeVar
 
 from handlers.dispensing.parsing import Detail, ReadSubmission, check_rules, open_error, runs_of
 from handlers.policy import Policy
@@ -15,13 +15,14 @@ from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
 from messages.asap.faults import Finding, Ledger, Subject, printable
 from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
+from messages.asap.plain import padding, plain_value
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.asap.table import clean_values
 from messages.asap.values import ContentDigest, Memo, Pharmacy, Status, canonical_quantity, iso_date
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
 from messages.identifiers import normalise_ndc, prescribing_number
-from messages.record_layout import JSON_NAMES, VERSION, to_segment, to_segments
+from messages.record_layout import JSON_NAMES, VERSION, folded, to_segment, to_segments
 from store.contract import as_text
 from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.submissions import OpenError
@@ -52,8 +53,41 @@ _quantity, _ndc = lru_cache(maxsize=20_000)(canonical_quantity), lru_cache(maxsi
 _timeless = FieldChecks(VERSION, date.max, Memo(iso_date))
 
 
+_is_padded = padding(_SEPARATOR).search
+_Record = TypeVar("_Record", bound=Record)
+
+
+def plain_record(record: _Record) -> _Record:
+    """Return the record stripped and folded, to check and store it. A quick test proves of most that nothing would change."""
+    is_plain = (
+        not (record.details or record.ingredients or record.additional or record.patient.details)
+        and _are_clean(_texts(record))
+        and record.product_qualifier == NDC
+        and (record.product_id or "").isdigit()
+        and _is_plain(Prescriber, _prescriber_values(vars(record.prescriber)))
+        and _is_plain(Dispenser, _dispenser_values(vars(record.dispenser)))
+    )
+    return record if is_plain else folded(record)
+
+
+def _texts(record: Record) -> tuple[str | None, ...]:
+    return (*_patient_texts(vars(record.patient)), *_record_texts(vars(record)))
+
+
+@lru_cache(maxsize=1)  # it is asked twice in a row: before folding, and by the checks
+def _are_clean(texts: tuple[str | None, ...]) -> bool:
+    joined = _SEPARATOR.join([text or "" for text in texts])
+    return bool(_is_clean(joined)) and not _is_padded(joined)
+
+
+@lru_cache(maxsize=20_000)
+def _is_plain(model: type[Dispenser | Prescriber], values: tuple[Any, ...]) -> bool:
+    part = model.model_construct(**dict(zip(model.model_fields, values, strict=True)))
+    return all(vars(folded(part))[name] == value for name, value in vars(part).items() if value is not None)
+
+
 class RecordChecks:
-    """Check the records of one day, and return the content to store."""
+    """Check the records of one day, and return the content to store. They come from ``plain_record``."""
 
     def __init__(self, rules: CheckRules) -> None:
         dates = Memo(iso_date)
@@ -70,10 +104,9 @@ class RecordChecks:
     def _is_faultless(self, record: Record, content: Content) -> bool:
         """Return True if a quick test proves that the record is good. False proves nothing."""
         patient, filled, sold = record.patient, record.filled_on, record.sold_on
-        texts = (*_patient_texts(vars(patient)), *_record_texts(vars(record)))
         return bool(
             not (record.details or record.ingredients or record.additional or patient.details)
-            and _is_clean(_SEPARATOR.join([text or "" for text in texts]))
+            and _are_clean(_texts(record))
             and record.written_on <= filled <= self._today
             and self._born_after < patient.date_of_birth <= filled
             and (sold is None or filled <= sold <= self._today)
@@ -163,7 +196,16 @@ class RecordChecks:
 
 def numbers_of(dispenser: Dispenser) -> tuple[str, str, str]:
     """Return the DEA, NPI and NCPDP number of a dispenser, as in a file (rule 48)."""
-    return (dispenser.dea or "").strip().upper(), (dispenser.npi or "").strip(), (dispenser.ncpdp or "").strip()
+    return _plain_numbers(dispenser.dea or "", dispenser.npi or "", dispenser.ncpdp or "")
+
+
+@lru_cache(maxsize=20_000)
+def _plain_numbers(dea: str, npi: str, ncpdp: str) -> tuple[str, str, str]:
+    return (
+        plain_value("PHA03", dea).strip().upper(),
+        plain_value("PHA01", npi).strip(),
+        plain_value("PHA02", ncpdp).strip(),
+    )
 
 
 def dispensed_on(record: Record) -> str:
@@ -205,8 +247,9 @@ class _ListReader:
 
     def read(self, record: Record, line: int) -> None:
         """Keep a good record. Of a bad one, keep what its correction must match."""
-        pharmacy = self._pharmacy(record.dispenser, line)
         original = record.model_dump_json(exclude_none=True)
+        record = plain_record(record)
+        pharmacy = self._pharmacy(record.dispenser, line)
         self.content.add_record(original)
         content = self._checks.content(record, original, said_at=self._created_at)
         number, filled_on = printable(content.prescription_number), content.filled_on

@@ -4,14 +4,21 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import cache, partial
 from typing import Any, Final
 
+from messages.asap.escapes import ESCAPE, Escapes
+from messages.asap.plain import BLANKS, plain_value
+from messages.asap.values import iso_date
+from messages.files.text import UTF_8
 from messages.record_layout import JSON_NAMES
+from messages.typed import read_date
 
 Original = Callable[[str], str]
-"""A function that returns the text of an ASAP field, such as ``PAT12``. It is empty if the record does not have the field."""
+"""A function that returns the plain value of an ASAP field, such as ``PAT12``. It is empty if the record does not have it."""
 _SEGMENTS: Final = ("PAT", "DSP", "PRE")
+_DATES: Final = frozenset({"PAT18", "DSP03", "DSP05", "DSP17", "AIR12", "AIR26"})
 
 
 def read_original(text: str) -> Original:
@@ -27,16 +34,28 @@ def read_whole_original(text: str) -> Original:
 def _read(text: str, names: Sequence[str]) -> Original:
     if text.startswith("{"):
         return _fields_of_json(json.loads(text))
+    segments = {fields[0]: fields for fields in _segments(text) if fields[0] in names}
+    return lambda field: _of_segment(segments.get(_place_of(field)[0], ()), field)
+
+
+def _segments(text: str) -> list[list[str]]:
     separator = text[3:4]
-    pieces = text.split(_terminator(text, f"DSP{separator}"))
-    segments = {piece[:3]: piece.split(separator) for piece in pieces if piece[:3] in names}
+    terminator = _terminator(text, f"DSP{separator}")
+    if ESCAPE in text:
+        escapes = Escapes(separator, terminator)
+        pieces = escapes.hide(text.encode(), UTF_8).decode().split(terminator)
+        segments = [[escapes.meant(field) for field in piece.split(separator)] for piece in pieces]
+        if not _is_shifted({fields[0]: fields for fields in segments}):
+            return segments
+    return [piece.split(separator) for piece in text.split(terminator)]
 
-    def value(field: str) -> str:
-        segment, position = _place_of(field)
-        fields = segments.get(segment, ())
-        return fields[position].strip() if position < len(fields) else ""
 
-    return value
+def _is_shifted(segments: Mapping[str, Sequence[str]]) -> bool:
+    """Return whether reading escapes moved required fields. Earlier releases knew none, and stored values that end in a caret."""
+    born_on, filled_on, prescriber = (
+        _of_segment(segments.get(one[:3], ()), one) for one in ("PAT18", "DSP05", "PRE06")
+    )
+    return not (iso_date(born_on) and iso_date(filled_on) and prescriber)
 
 
 @cache
@@ -55,18 +74,17 @@ def read_ingredients(text: str) -> list[Original]:
     """Return the fields of each ingredient of a compound, such as ``CDI04``."""
     if text.startswith("{"):
         return [partial(_of_json_ingredient, one) for one in json.loads(text).get("ingredients") or ()]
-    separator = text[3:4]
-    pieces = text.split(_terminator(text, f"DSP{separator}"))
-    return [partial(_of_segment, piece.split(separator)) for piece in pieces if piece[:3] == "CDI"]
+    ingredients = (fields for fields in _segments(text) if fields[0] == "CDI" and "".join(fields[1:]).strip(BLANKS))
+    return [partial(_of_segment, fields) for fields in ingredients]
 
 
 def _of_segment(fields: Sequence[str], field: str) -> str:
-    position = int(field[3:])
-    return fields[position].strip() if position < len(fields) else ""
+    position = _place_of(field)[1]
+    return plain_value(field, fields[position].strip()) if position < len(fields) else ""
 
 
 def _of_json_ingredient(ingredient: Mapping[str, Any], field: str) -> str:
-    return str(ingredient.get(JSON_NAMES[field].rpartition(".")[2]) or "").strip()
+    return plain_value(field, str(ingredient.get(JSON_NAMES[field].rpartition(".")[2]) or "").strip())
 
 
 def _fields_of_json(record: Mapping[str, Any]) -> Original:
@@ -76,7 +94,10 @@ def _fields_of_json(record: Mapping[str, Any]) -> Original:
             found = found.get(name)
             if found is None:
                 return ""
-        return str(found).strip()
+        if field in _DATES:
+            with suppress(ValueError):
+                return read_date(str(found)).isoformat()
+        return plain_value(field, str(found).strip())
 
     return value
 

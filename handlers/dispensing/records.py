@@ -11,7 +11,7 @@ from pydantic import JsonValue
 
 from handlers.context import HandlerContext
 from handlers.dispensing.deadlines import report_of
-from handlers.dispensing.json_records import RecordChecks, dispensed_on, dispenser_findings, numbers_of
+from handlers.dispensing.json_records import RecordChecks, dispensed_on, dispenser_findings, numbers_of, plain_record
 from handlers.dispensing.parsing import Detail, check_rules
 from handlers.dispensing.register_checks import (
     UNKNOWN_VOIDED,
@@ -28,7 +28,7 @@ from messages.asap.severities import CheckRules
 from messages.dispensation import DispensationRecordSubmitted, Dispenser
 from messages.errors import FieldFault
 from messages.files.text import text_of
-from messages.record_layout import to_segment, with_json_names
+from messages.record_layout import folded, to_segment, with_json_names
 from store.contract import as_text
 from store.dispensing import dispensations, dispensers, registrants, submissions
 from store.dispensing.dispensations import Content, Counts, with_marks
@@ -74,7 +74,7 @@ class CheckedRecord:
     @property
     def registrant(self) -> tuple[Registrant, str, int]:
         """Return how to reach the dispenser, with the time and the message that say so."""
-        pha = to_segment("PHA", vars(self.context.message.dispenser), Dispenser)
+        pha = to_segment("PHA", vars(folded(self.context.message.dispenser)), Dispenser)
         return registrant_of(pha), self.content.said_at, self.context.seq
 
     def outcome(self, verdict: str) -> Outcome:
@@ -107,7 +107,7 @@ class _Batch:
         rules = check_rules(first.policy, first.received_on)
         checks = RecordChecks(rules)
         numbers = {number for context in contexts for number in numbers_of(context.message.dispenser) if number}
-        products = {product for context in contexts for product in checks.products(context.message)}
+        products = {product for context in contexts for product in checks.products(plain_record(context.message))}
         register_checks = await load_register_checks(
             first.tx, numbers, products, today=first.received_on, programme=first.programme
         )
@@ -115,7 +115,7 @@ class _Batch:
 
     def checked(self, context: RecordContext) -> CheckedRecord | Outcome:
         """Run all checks on a record. Return it, or its refusal."""
-        record, today = context.message, self._rules.today
+        record, today = plain_record(context.message), self._rules.today
         dispenser = record.dispenser
         declared_type = "" if dispenser.details is None else dispenser.details.type or ""
         source = self._register_checks.source(numbers_of(dispenser), declared_type, context.envelope.sender)

@@ -6,8 +6,8 @@ The checks are here and not in the model, because stored forms and waiting messa
 from __future__ import annotations
 
 import hashlib
-import re
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
 
@@ -16,9 +16,9 @@ from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.roles import Role
 from messages.errors import FieldFault
-from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.registration import Applicant, Consent
+from messages.typed import read_dea, read_ncpdp, read_npi, read_phone_with_remark, read_prescriber_dea, split_dea
 from store.accounts import numbers, terms
 from store.accounts.credentials import normalise_number
 from store.accounts.numbers import Identity
@@ -27,11 +27,15 @@ from store.registration.registrations import Registration
 _AGE_MIN_YEARS: Final = 14
 """The youngest age at which federal law allows employment (29 CFR 570.2)."""
 _AGE_MAX_YEARS: Final = 120
-_PHONE_DIGITS_MIN: Final = 7
 _CLOCKS_DIFFER: Final = timedelta(days=1)
 """A portal that sends its local time as UTC is ahead by less than this."""
-_WITH_SUFFIX: Final = re.compile(r"(\w{9})\s*-\s*([A-Za-z0-9]+)")
-_NOT_DEA: Final = "is not valid. Check its two letters and seven digits"
+_READERS: Final[Mapping[str, Callable[[str], str]]] = {
+    "phone": read_phone_with_remark,
+    "dea_number": read_prescriber_dea,
+    "npi": read_npi,
+    "ncpdp": read_ncpdp,
+    "institution_dea_number": read_dea,
+}
 
 
 async def accepted_form(context: Context, form: Applicant, role: Role) -> Applicant:
@@ -65,17 +69,15 @@ async def accepted_form(context: Context, form: Applicant, role: Role) -> Applic
 
 def _with_plain_numbers(form: Applicant) -> Applicant:
     """Write the numbers as pharmacies report them, so that both can be compared."""
-    plain = {
-        name: normalise_number(value) or value
-        for name in ("dea_number", "npi", "ncpdp", "institution_dea_number")
-        if (value := getattr(form, name)) is not None
-    }
-    dea, suffix = plain.get("dea_number"), "".join((form.institution_dea_suffix or "").split()).strip("-")
-    if parts := _WITH_SUFFIX.fullmatch((form.dea_number or "").strip()):
-        plain["dea_number"] = f"{parts[1]}-{parts[2]}".upper()
-    elif dea and suffix and plain.get("institution_dea_number", dea) == dea:
+    plain: dict[str, str] = {}
+    for name, read in _READERS.items():
+        if (value := getattr(form, name)) is not None:
+            with suppress(ValueError):  # ``_impossible`` names it
+                plain[name] = read(value)
+    dea, suffix = plain.get("dea_number"), normalise_number(form.institution_dea_suffix or "")
+    if dea and suffix and not split_dea(dea)[1] and plain.get("institution_dea_number", dea) == dea:
         # This is the institution's number. Without the suffix it would stand for all its prescribers.
-        plain["dea_number"] = f"{dea}-{normalise_number(suffix)}"
+        plain["dea_number"] = f"{dea}-{suffix}"
     return form.model_copy(update=plain)
 
 
@@ -87,23 +89,15 @@ def _impossible(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
             yield "date_of_birth", "must be in the past"
         elif not _AGE_MIN_YEARS <= age <= _AGE_MAX_YEARS:
             yield "date_of_birth", f"must be between {_AGE_MIN_YEARS} and {_AGE_MAX_YEARS} years ago. Check the year"
-    if form.phone is not None and sum(map(str.isdecimal, form.phone)) < _PHONE_DIGITS_MIN:
-        yield "phone", f"must have at least {_PHONE_DIGITS_MIN} digits"
-    if form.dea_number is not None and not dea_is_valid(normalise_number(_without_suffix(form.dea_number))):
-        yield "dea_number", _NOT_DEA
-    if form.npi is not None and not npi_is_valid(normalise_number(form.npi)):
-        yield "npi", "is not valid. Check its ten digits"
-    if form.ncpdp is not None and not ncpdp_is_valid(normalise_number(form.ncpdp)):
-        yield "ncpdp", "is not valid. Check its seven digits"
-    if form.institution_dea_number is not None and not dea_is_valid(normalise_number(form.institution_dea_number)):
-        yield "institution_dea_number", _NOT_DEA
+    for name, read in _READERS.items():
+        if (value := getattr(form, name)) is not None:
+            try:
+                read(value)
+            except ValueError as error:
+                yield name, str(error)
     for name in ("csp_number", "license_number", "badge_number", "institution_dea_suffix"):
         if (value := getattr(form, name)) is not None and not normalise_number(value):
             yield name, "must have letters or digits"
-
-
-def _without_suffix(dea: str) -> str:
-    return dea if (parts := _WITH_SUFFIX.fullmatch(dea)) is None else parts[1]
 
 
 def version_of(form: Applicant) -> str:

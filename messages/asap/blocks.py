@@ -118,9 +118,11 @@ def read_pharmacy(pha: Sequence[str], findings: Sequence[Finding], index: int, l
 class Blocks:
     """Walk over the segments once and assemble records and zero reports."""
 
-    def __init__(self, frame: Frame, header: Header, rules: CheckRules, ledger: Ledger) -> None:
+    def __init__(
+        self, frame: Frame, header: Header, rules: CheckRules, ledger: Ledger, *, may_be_padded: bool = True
+    ) -> None:
         self._frame, self._ledger = frame, ledger
-        self._reader = RecordReader(frame, header.version, rules, ledger)
+        self._reader = RecordReader(frame, header.version, rules, ledger, may_be_padded=may_be_padded)
         self._zero_reader = ZeroReports(rules, ledger, self._reader.dates)
         self._zeros: list[tuple[Sequence[str], int, int]] = []
         self.pharmacies: list[Pharmacy] = []
@@ -179,15 +181,14 @@ class Blocks:
     def _read_other(self, name: str, text: str, line: int) -> None:
         if name not in {"TH", "IS", "PHA"}:  # an unknown segment that a setting allows (check F06)
             return
-        fields, is_clean = self._reader.segments[name].read(text)
+        fields = self._reader.segments[name].read_plain(text)
         if name == "PHA":
             self._read_pharmacy(fields, line)
             return
         if name == "IS":
             self._zero_reader.under(fields[3], line)
-        if not is_clean:
-            for finding in self._reader.checks.segment(name, fields):
-                self._ledger.note(finding, line, of="header")
+        for finding in self._reader.checks.segment(name, fields):
+            self._ledger.note(finding, line, of="header")
 
     def _read_pharmacy(self, pha: Sequence[str], line: int) -> None:
         findings = self._reader.checks.pharmacy(pha)

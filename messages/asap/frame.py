@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, timedelta
 
+from messages.asap.escapes import ESCAPE, Escapes
 from messages.asap.faults import Finding, Ledger, described, shown, shown_code
 from messages.asap.severities import CheckRules
 from messages.asap.table import VERSIONS
@@ -91,6 +92,10 @@ def open_frame(body: bytes) -> Frame | Finding:
     if terminator == separator or not (is_line or _is_mark(terminator)):
         return Finding("F03", "TH09")
     mark = encode(terminator, encoding)
+    if ESCAPE.encode() in body:
+        th_end = body.index(mark, start)
+        body = body[:th_end] + Escapes(separator, terminator).hide(body[th_end:], encoding)
+        end_at = _end_of(body)
     at = body.find(mark, max(end_at - len(mark), 0))  # a terminator may be a padding character: a line end, or Ctrl-Z
     tail_at = (at if at >= 0 else body.rfind(mark)) + len(mark)
     return Frame(body, start, tail_at, end_at, separator, terminator, encoding)
@@ -127,16 +132,16 @@ _SEND, _VOID = "01", "04"  # TH03
 
 def read_header(frame: Frame, rules: CheckRules, ledger: Ledger) -> Header:
     """Return the transaction header, and note its faults (checks F02, F12, F14)."""
-    fields = frame.first.split(frame.separator)
+    fields = [text.strip() for text in frame.first.split(frame.separator)]
     fields += [""] * (10 - len(fields))
-    version = fields[1].strip()
+    version = fields[1].upper()
     header = Header(
         version=version,
-        control_number=fields[2].strip(),
+        control_number=fields[2],
         created_on=fields[5],
         created_time=fields[6],
-        voids=fields[3].strip().zfill(2) == _VOID,
-        is_test=fields[7].strip().upper() == "T",
+        voids=fields[3].zfill(2) == _VOID,
+        is_test=fields[7].upper() == "T",
     )
     if version not in rules.versions:
         accepted = ", ".join(known for known in VERSIONS if known in rules.versions)
@@ -148,8 +153,7 @@ def read_header(frame: Frame, rules: CheckRules, ledger: Ledger) -> Header:
     return header
 
 
-def _type(text: str) -> Iterator[Finding]:
-    code = text.strip()
+def _type(code: str) -> Iterator[Finding]:
     if code and code.zfill(2) not in (_SEND, _VOID):
         yield Finding("F12", "TH03", shown_code(code), "01 (send) or 04 (void)")
 
@@ -172,8 +176,7 @@ def _time_made(header: Header, rules: CheckRules) -> Iterator[Finding]:
         yield Finding("F12", "TH06", described(created_time), "a time, HHMMSS or HHMM")
 
 
-def _file_type(text: str) -> Iterator[Finding]:
+def _file_type(code: str) -> Iterator[Finding]:
     # Check R14 reports an empty one.
-    code = text.strip()
     if code and code.upper() not in ("P", "T"):
         yield Finding("F12", "TH07", shown_code(code), "P (production) or T (test)")

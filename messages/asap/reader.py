@@ -7,15 +7,18 @@ from itertools import islice
 
 from messages.asap.blocks import Blocks
 from messages.asap.faults import Fault, Finding, Ledger, printable
-from messages.asap.frame import open_frame, read_header
+from messages.asap.frame import Frame, open_frame, read_header
 from messages.asap.report import FileReport, Form
 from messages.asap.severities import CheckRules
 from messages.asap.structure import Structure
 from messages.asap.values import Header, Pharmacy, Record, ZeroReport
+from messages.errors import Malformed
+from messages.files.archives import ArchiveLimits, only_file_of
+from messages.files.text import without_utf_16
 
 
 class Reading:
-    """Read one file.
+    """Read one file, which may be in UTF-16 or in a ZIP or gzip archive.
 
     The constructor checks the structure, so ``failed`` and ``header`` are final. Then iterate over ``chunks`` once, to its end:
     ``pharmacies``, ``zero_reports``, ``form`` and ``report()`` are complete after it. The pharmacy of a record is always there.
@@ -32,7 +35,7 @@ class Reading:
         if len(body) > rules.body_bytes_max:
             self._ledger.note(Finding("F15", "", expected=f"{rules.body_bytes_max} bytes"), 0)
             return
-        frame = open_frame(body)
+        frame = _opened(body, rules)
         if isinstance(frame, Finding):
             self._ledger.note(frame, 1)
             return
@@ -41,7 +44,9 @@ class Reading:
             structure = Structure(frame, self.header, rules, self._ledger)
             structure.walk()
             self.content_digest = str(structure.content)
-            self._blocks = Blocks(frame, self.header, rules, self._ledger)
+            self._blocks = Blocks(
+                frame, self.header, rules, self._ledger, may_be_padded=structure.content.may_be_padded
+            )
 
     @property
     def failed(self) -> bool:
@@ -97,6 +102,13 @@ class Reading:
             zero_reports=len(self.zero_reports),
             zero_reports_in_error=sum(not zero.is_valid for zero in self.zero_reports),
         )
+
+
+def _opened(body: bytes, rules: CheckRules) -> Frame | Finding:
+    try:
+        return open_frame(without_utf_16(only_file_of(body, ArchiveLimits(rules.body_bytes_max))))
+    except Malformed as error:
+        return Finding("F01.packed", "", error.text.removesuffix("."))
 
 
 def check_file(body: bytes, rules: CheckRules) -> FileReport:

@@ -1,19 +1,21 @@
 """Read and check one record. All this runs for every record, so it must be fast.
 
 First a quick test proves that a record is good: one pattern for each segment, then a few comparisons. Most records pass it.
-Only the others go through each check (``fields``, ``dispensing``), and those checks decide.
+Only the others are stripped and folded (``plain``) and go through each check (``fields``, ``dispensing``), which decides.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date
 from typing import Final, NamedTuple
 
 from messages.asap.dispensing import NDC, VOID, DispensingChecks, small_number
+from messages.asap.escapes import HIDDEN, Escapes
 from messages.asap.faults import Fault, Finding, Ledger, Subject, printable
 from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
 from messages.asap.frame import Frame
+from messages.asap.plain import padding, plain_fields
 from messages.asap.severities import CheckRules
 from messages.asap.table import clean, table
 from messages.asap.values import Memo, Pharmacy, Record, Status, iso_date
@@ -39,31 +41,49 @@ class Patient(NamedTuple):
 class SegmentReader:
     """Split the segments of one kind, and pad them to the width of the version."""
 
-    __slots__ = ("_is_clean", "_separator", "blank")
+    __slots__ = ("_escapes", "_is_clean", "_padding", "_separator", "blank")
 
-    def __init__(self, version: str, segment: str, separator: str) -> None:
-        self._separator = separator
+    def __init__(
+        self, version: str, segment: str, separator: str, terminator: str = "~", *, may_be_padded: bool = True
+    ) -> None:
+        self._separator, self._escapes = separator, Escapes(separator, terminator)
         self._is_clean = clean(version, segment, separator).fullmatch
+        self._padding = padding(separator) if may_be_padded else None
         self.blank = ("",) * (len(table(version)[segment]) + 1)
 
     def read(self, text: str) -> tuple[list[str], bool]:
-        """Return the fields (in PAT, ``[7]`` is PAT07), and whether no single field has a fault."""
+        """Return the plain fields (in PAT, ``[7]`` is PAT07), and True if a quick test proves that none has a fault."""
         fields = text.split(self._separator)
         if missing := self.blank[len(fields) :]:
             fields += missing
             text += self._separator * len(missing)
-        return fields, self._is_clean(text) is not None
+        if self._is_clean(text) and not (self._padding and self._padding.search(text)):
+            return fields, True
+        return self.read_plain(text), False
+
+    def read_plain(self, text: str) -> list[str]:
+        """Return the fields without escapes, stripped and folded."""
+        fields = text.split(self._separator)
+        if HIDDEN in text:
+            fields = [self._escapes.meant(field) for field in fields]
+        return plain_fields([*fields, *self.blank[len(fields) :]])
 
 
 class RecordReader:
     """Read and check the records of one file."""
 
-    def __init__(self, frame: Frame, version: str, rules: CheckRules, ledger: Ledger) -> None:
+    def __init__(
+        self, frame: Frame, version: str, rules: CheckRules, ledger: Ledger, *, may_be_padded: bool = True
+    ) -> None:
         self._rules, self._ledger, self._terminator = rules, ledger, frame.terminator
+        self._escapes = Escapes(frame.separator, frame.terminator)
         self.dates = Memo(iso_date)
         self.checks = FieldChecks(version, rules.today, self.dates)
         self._dispensing = DispensingChecks(version, rules, self.checks, self.dates)
-        self.segments = {name: SegmentReader(version, name, frame.separator) for name in table(version)}
+        self.segments = {
+            name: SegmentReader(version, name, frame.separator, frame.terminator, may_be_padded=may_be_padded)
+            for name in table(version)
+        }
         self._air_dates = tuple(field.position for field in table(version)["AIR"] if field.type == "DT")
         self._prescribers = Memo(self._read_prescriber)
         self._numbers = Memo(lambda text: small_number(text, 999) or 0)
@@ -110,19 +130,27 @@ class RecordReader:
             and not (patient.findings or pre_findings or air_findings or cdi_texts)
             and self._is_faultless(pat, dsp)
         ):
-            cdi = tuple(self.segments["CDI"].read(text)[0] for text in cdi_texts)
+            ingredients = self._ingredients(cdi_texts, line + 2)
+            cdi = tuple(ingredients.values())
             if dsp[1] == VOID:
                 found = [(line, self._dispensing.void(dsp))]
             else:
-                found = self._look_closer(patient, dsp, cdi, line)
+                found = self._look_closer(patient, dsp, ingredients, line)
                 pre_findings = for_patient(pre_findings, species_of(pat[20], pat[23]), pre[4])
-                found += [(line + 1, pre_findings), (line + 2 + len(cdi), air_findings)]
+                found += [(line + 1, pre_findings), (line + 2 + len(cdi_texts), air_findings)]
             faults = self._note(found, dsp, pharmacy)
             is_valid = is_valid and not any(fault.severity == "error" for fault in faults)
         text = self._terminator.join((patient.text, dsp_text, pre_text, *cdi_texts))
         if air_text:
             text += self._terminator + air_text
+        if HIDDEN in text:
+            text = self._escapes.as_sent(text)
         return self._assemble(pharmacy, pat, dsp, (pre, cdi, air, text, line, is_valid, faults))
+
+    def _ingredients(self, texts: Sequence[str], first_line: int) -> dict[int, Sequence[str]]:
+        """Return the CDI segments by their lines. Some programs write an empty one after every record: it says nothing."""
+        read = (self.segments["CDI"].read(text)[0] for text in texts)
+        return {line: fields for line, fields in enumerate(read, start=first_line) if any(fields[1:])}
 
     def _assemble(self, pharmacy: Pharmacy, pat: Sequence[str], dsp: Sequence[str], rest: Rest) -> Record:
         product = dsp[8]
@@ -172,13 +200,13 @@ class RecordReader:
         self,
         patient: Patient,
         dsp: Sequence[str],
-        cdi: Sequence[Sequence[str]],
+        cdi: Mapping[int, Sequence[str]],
         line: int,
     ) -> list[tuple[int, tuple[Finding, ...]]]:
         found = [(patient.line, (*patient.findings, *self._dispensing.age(patient.fields, dsp)))]
         found.append((line, self._dispensing.dispensation(dsp, len(cdi))))
-        for ordinal, ingredient in enumerate(cdi, start=1):
-            found.append((line + 1 + ordinal, self._dispensing.ingredient(ingredient, ordinal)))
+        for ordinal, (its_line, ingredient) in enumerate(cdi.items(), start=1):
+            found.append((its_line, self._dispensing.ingredient(ingredient, ordinal)))
         return found
 
     def _note(

@@ -168,12 +168,17 @@ class ContentDigest:
         self._separator, escaped = separator, re.escape(separator)
         self._padding = re.compile(rf" (?:\n|{escaped}|(?<={escaped} ))")  # a blank at either end of a field
         self._hash = blake2b(digest_size=16)
+        self.may_be_padded = False
+        """Whether a field so far may have a blank at one end. The second pass looks for padding only then."""
 
     def add_segments(self, pieces: Sequence[str]) -> None:
         """Add the next segments. Nearly none is padded: only where one is, fields are looked at one by one."""
         separator = self._separator
         text = "\n".join([piece.rstrip(separator) for piece in pieces]) + "\n"
+        if "\u00a0" in text:
+            self.may_be_padded = True
         if self._padding.search(text):
+            self.may_be_padded = True
             plain = (separator.join(map(str.strip, piece.split(separator))).rstrip(separator) for piece in pieces)
             text = "\n".join(plain) + "\n"
         self._hash.update(text.replace(separator, "*").encode())

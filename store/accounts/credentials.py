@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -11,13 +10,13 @@ from typing import Literal
 
 from messages.message import normalise_address
 from messages.registration import Applicant
+from messages.typed import plain_number
 from store.accounts.suspensions import Suspension
 from store.contract import Row, Transaction, Value, as_text
 from store.fields import read
 from store.paging import Key, paged
 
 Kind = Literal["csp", "dea", "license"]
-_SEPARATORS = re.compile(r"[\W_]+")
 _BY_CREDENTIAL: Key = MappingProxyType({"after_no": ("no", 0), "after_account": ("account_id", "")})
 
 
@@ -75,7 +74,7 @@ class UnregisteredHolder:
 
 def normalise_number(number: str) -> str:
     """Return the form of a number in which two numbers are compared, without case, spaces, dots and dashes."""
-    return _SEPARATORS.sub("", number).upper()
+    return plain_number(number)
 
 
 async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:

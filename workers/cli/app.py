@@ -17,6 +17,7 @@ from cyclopts import App, CycloptsError, Parameter, validators
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import Misconfigured, PmpError, Transient
+from messages.typed import read_date
 from store import age
 from store.contract import Conflict, Store, is_postgres
 from workers.cli.commands import COMMANDS
@@ -224,13 +225,21 @@ def moment_of(text: str, zone: tzinfo, *, option: str) -> datetime:
         WrongUse: it is neither a day nor a moment.
     """
     try:
-        given = datetime.fromisoformat(text)
+        given = _day_or_moment(text.strip())
         # The conversion fails for moments that are too near to the ends of the calendar.
         return (given if given.tzinfo else given.replace(tzinfo=zone)).astimezone(UTC)
     except (ValueError, OverflowError):
         raise WrongUse(
-            f"{option} takes a day or a moment: 2026-11-24, 2026-11-24T08:00 (the program's time) or 2026-11-24T13:00Z."
+            f"{option} takes a day or a moment: 2026-11-24, 11/24/2026, "
+            "2026-11-24T08:00 (the program's time) or 2026-11-24T13:00Z."
         ) from None
+
+
+def _day_or_moment(text: str) -> datetime:
+    try:
+        return datetime.combine(read_date(text), datetime.min.time())
+    except ValueError:
+        return datetime.fromisoformat(text)
 
 
 # Actions of an operator on several rows: by number, or all that match.

@@ -12,7 +12,7 @@ from datetime import date
 from pathlib import Path
 from typing import Annotated, Literal
 
-from cyclopts import App, Parameter, Token
+from cyclopts import App, Parameter
 from pydantic import ValidationError
 
 from handlers.secrets import Vault
@@ -21,6 +21,7 @@ from messages.history import Animal, Criteria, HistoryActivityRequested, History
 from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
 from workers.cli.files import APP_ID
+from workers.cli.options import DAY
 from workers.cli.output import counted, hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.submissions import show_answer
 from workers.client import Publisher
@@ -35,29 +36,17 @@ from workers.history_page.wording import brief, inline, patient_name, readable, 
 app = App(name="history", help="Show prescription histories, as users of the program see them.")
 
 
-def _day(_: object, tokens: Sequence[Token]) -> date:
-    """Read 1980-01-31, or 1/31/1980 as Americans write it. A year of two digits could mean two people."""
-    text = tokens[0].value.strip()
-    try:
-        if found := re.fullmatch(r"([0-9]{1,2})/([0-9]{1,2})/([0-9]{4})", text):
-            return date(int(found[3]), int(found[1]), int(found[2]))
-        return date.fromisoformat(text)
-    except ValueError:
-        raise WrongUse(f"Write {tokens[0].keyword} as 1980-01-31 or 1/31/1980.") from None
-
-
-_DAY = Parameter(converter=_day)
 Last = Annotated[str, Parameter(help="The patient's last name.")]
 First = Annotated[str, Parameter(help="The patient's first name. For a person with one name, write FNU.")]
 Middle = Annotated[str, Parameter(help="The patient's middle name or initial. It tells namesakes apart.")]
 Sex = Annotated[Literal["F", "M"] | None, Parameter(name="--sex", help="The patient's sex, if it is known.")]
 Choose = Annotated[str, Parameter(help="If several persons are listed: the numbers that you mean, such as 1 or 1,2.")]
-Born = Annotated[date, _DAY, Parameter(help="The patient's date of birth, such as 1980-01-31 or 1/31/1980.")]
+Born = Annotated[date, DAY, Parameter(help="The patient's date of birth, such as 1980-01-31 or 1/31/1980.")]
 Zip = Annotated[str, Parameter(name="--zip", help="The patient's ZIP code, if it is known.")]
 Account = Annotated[str, Parameter(name="--as", help="The account that asks. The request is recorded under it.")]
 Html = Annotated[Path | None, Parameter(help="Write the answer as a page for screen and paper.")]
-FromOn = Annotated[date | None, _DAY, Parameter(help="The first day. Without it, the last 90 days are shown.")]
-ToOn = Annotated[date | None, _DAY, Parameter(help="The last day. Without it, it is today.")]
+FromOn = Annotated[date | None, DAY, Parameter(help="The first day. Without it, the last 90 days are shown.")]
+ToOn = Annotated[date | None, DAY, Parameter(help="The last day. Without it, it is today.")]
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,13 +75,13 @@ async def patient(
     animal: Annotated[
         str | None, Parameter(help='The name of an animal, or "" for any. The other facts then describe its owner.')
     ] = None,
-    animal_born: Annotated[date | None, _DAY, Parameter(help="The animal's own date of birth, if it is known.")] = None,
-    from_on: Annotated[date | None, _DAY, Parameter(help="The first day, if not that of the usual period.")] = None,
+    animal_born: Annotated[date | None, DAY, Parameter(help="The animal's own date of birth, if it is known.")] = None,
+    from_on: Annotated[date | None, DAY, Parameter(help="The first day, if not that of the usual period.")] = None,
     to_on: ToOn = None,
     on_behalf_of: Annotated[str, Parameter(help="The supervisor's account, if a delegate asks.")] = "",
     reason: Annotated[str, Parameter(help="The reason, if an administrator asks.")] = "",
     case_number: Annotated[str, Parameter(help="The case, if an investigator or a medical examiner asks.")] = "",
-    died: Annotated[date | None, _DAY, Parameter(help="The date of death, if a medical examiner asks.")] = None,
+    died: Annotated[date | None, DAY, Parameter(help="The date of death, if a medical examiner asks.")] = None,
     html: Html = None,
     json: AsJson = False,
 ) -> int:
@@ -184,7 +173,7 @@ async def card(
     card_number: Annotated[str, Parameter(help="The number on a medical marijuana card.")],
     /,
     *,
-    born: Annotated[date, _DAY, Parameter(help="The holder's date of birth, such as 1980-01-31 or 1/31/1980.")],
+    born: Annotated[date, DAY, Parameter(help="The holder's date of birth, such as 1980-01-31 or 1/31/1980.")],
     account: Account,
     json: AsJson = False,
 ) -> int:

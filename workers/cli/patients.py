@@ -21,6 +21,7 @@ from messages.patient import (
     PatientMergeUndone,
     PatientToldApart,
 )
+from messages.typed import plain_zip
 from store.operations.audit import record_act
 from store.reviews import proposals
 from store.reviews.proposals import State
@@ -136,7 +137,7 @@ async def merge(
             f"Only after `pmp patients tell-apart`, --zip says what to merge, at least twice. See `show {no}`."
         )
     key = stored.patient_id
-    into, *others = [key + part_of(key, one) for one in zip_codes] or [key, stored.other_id]
+    into, *others = [key + part_of(key, plain_zip(one)) for one in zip_codes] or [key, stored.other_id]
     done = "Merged. `pmp patients list --state merged` shows the number with which you can undo it."
     return await _send(PatientMerged, {"patient_id": into, "same_as": tuple(others)}, why, by, done)
 

@@ -6,7 +6,6 @@ import asyncio
 import logging
 import sys
 from collections import Counter
-from datetime import date
 from typing import Annotated
 
 from cyclopts import App, Parameter
@@ -30,6 +29,7 @@ from workers.cli.app import (
     store_to_change,
     warn,
 )  # fmt: skip
+from workers.cli.options import day_of
 from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
 from workers.factory import now, open_store, programme_of
 from workers.operator_actions import run_sweep
@@ -146,7 +146,7 @@ async def sweep(
     name: Annotated[str, Parameter(help="The name from `pmp status --all`, such as password_expiry.")],
     /,
     *,
-    on: Annotated[str, Parameter(help="The local date, YYYY-MM-DD. Default: today.")] = "",
+    on: Annotated[str, Parameter(help="The local date, such as 2026-01-31. Default: today.")] = "",
     dry_run: DryRun = False,
     why: Why = "No reason was given.",
     json: AsJson = False,
@@ -161,7 +161,7 @@ async def sweep(
         raise WrongUse(f"There is no sweep {name}. There are: {', '.join(sweeps())}.")
     programme = programme_of(settings)
     today = now().astimezone(programme.policy.zone).date()
-    day = _day(on) if on else today
+    day = day_of(on, option="--on") if on else today
     if day > today and not dry_run:
         raise WrongUse("Future dates need --dry-run.")
     async with store_to_change(settings, dry_run=dry_run) as store:
@@ -189,10 +189,3 @@ async def sweep(
         say(f"{name} ran for {day}: {counted(written, 'row')} checked.")
     else:
         say(f"{name} ran for {day}: {counted(written, 'notice')} written. A relay sends them.")
-
-
-def _day(text: str) -> date:
-    try:
-        return date.fromisoformat(text)
-    except ValueError:
-        raise WrongUse("--on takes a date as YYYY-MM-DD.") from None

@@ -52,6 +52,6 @@ def fault(label: str, code: str, text: str) -> str:
     """Return what is wrong with a field. ``text`` is a sentence, or the end of one that begins with the field."""
     if text[:1].isupper():
         return plain(text)
-    if code in ("wrong_format", "wrong_type", "not_allowed"):  # their texts are for programmers
+    if code in ("wrong_type", "not_allowed"):  # their texts are for programmers
         return f"Check “{label}”. It is not written as expected."
     return f"“{label}” {plain(text).rstrip('.')}."

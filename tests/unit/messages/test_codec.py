@@ -165,7 +165,10 @@ def test_an_error_gives_the_position_of_an_unknown_field() -> None:
         ({"requester_email": "SECRET"}, "is not an e-mail address"),
         ({"subject": "SE\nCRET"}, "contains control characters"),
         ({"extra": "SECRET"}, f"is not a field of this kind; it is number {len(TICKET) + 1} in its object"),
-        ({"ticket_id": "SE CRET"}, "must match the pattern ^[A-Za-z0-9][A-Za-z0-9._:-]{0,63}$"),
+        (
+            {"ticket_id": "SE CRET"},
+            "must have up to 64 letters, digits, dots, dashes, colons or underscores, like REG-2026-1",
+        ),
         ({"requester_name": 17}, "must be a text"),
     ],
 )

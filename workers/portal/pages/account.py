@@ -34,7 +34,6 @@ async def change_details(visit: Visit) -> Response:
             type="tel",
             autocomplete="tel",
             is_optional=not known["phone"],
-            errors={"wrong_format": "Enter a phone number in digits, like 860-555-0100."},
         ),
         Text("facility", "Workplace", autocomplete="organization", is_optional=not known["facility"]),
         Text("job", "Job title", autocomplete="organization-title", is_optional=not known["job"]),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from datetime import UTC, date, datetime, timedelta
 
 import pytest
@@ -29,6 +30,11 @@ def _holder(number: int, **more: object) -> CspHolder:
     return CspHolder.model_validate(
         {"csp_number": f"CSP.{number}", "name": f"Dr. No {number}", "email": f"no{number}@example.org"} | more
     )
+
+
+def _roster_in_json(cells):
+    holder = {"csp_number": "CSP.1", "name": "Dr. No 1"} | cells
+    return json.dumps({"as_of": NOW.isoformat(), "holders": [holder]}).encode()
 
 
 def _roster(*holders: CspHolder, as_of: datetime = NOW) -> CredentialRosterReceived:
@@ -196,12 +202,39 @@ async def test_rule_5_a_roster_suspends_accounts_and_lists_unregistered_holders(
     roster = _roster(
         _holder(1, status="lapsed"), _holder(2, npi="1234567893"), _holder(3, status="revoked"), wrong, _holder(5)
     )
-    assert await bench.send(roster) == Done({"news": 4, "accounts_changed": 1, "wrong": ["holders.3.npi"]})
+    assert await bench.send(roster) == Done({"news": 5, "accounts_changed": 1, "wrong": ["holders.3.npi"]})
     assert bench.sent == [("credential.lapsed", ROBIN)]
-    assert await listed(bench, UNREGISTERED) == ["CSP2", "CSP5"]
+    assert await listed(bench, UNREGISTERED) == ["CSP2", "CSP4", "CSP5"]
     assert await listed(bench, LAPSED) == ["REG-1: controlled-substance registration"]
     bench.now = NOW + 2 * DAY
     assert await listed(bench, LAPSED) == []
+
+
+@pytest.mark.parametrize(
+    ("cells", "wrong"),
+    [
+        ({"npi": "1234567893 ", "email": "", "status": " REVOKED", "expires_on": "1/31/2030"}, []),
+        ({"npi": 1234567893, "name": "", "expires_on": "", "csp_number": " csp.1"}, ["name", "npi"]),
+        (
+            {"npi": "N/A", "email": "none", "name": "Dr.\nNo", "expires_on": "n/a"},
+            ["name", "email", "expires_on", "npi"],
+        ),
+    ],
+)
+async def test_rule_21_no_other_cell_discards_a_revocation(bench, monkeypatch, cells, wrong):
+    await open_as(bench, "REG-1", "Dentist", email=ROBIN, numbers={"csp": "CSP.1"})
+    body = _roster_in_json({"status": "revoked"} | cells)
+    monkeypatch.setattr(
+        "tests.unit.handlers.bench.encode", lambda _: (body, "application/json")
+    )  # as its sender wrote it
+    outcome = await bench.send(_roster(_holder(1)))
+    assert outcome == Done({"news": 1, "accounts_changed": 1, "wrong": [f"holders.0.{name}" for name in wrong]})
+
+
+@pytest.mark.parametrize("cells", [{"status": ""}, {"status": "active", "expires_on": "n/a"}])
+def test_rule_21_an_unreadable_status_or_end_never_counts_as_valid(cells):
+    with pytest.raises(ValueError, match=r"holders\.0\.(status|expires_on)"):
+        CredentialRosterReceived.model_validate_json(_roster_in_json(cells))
 
 
 async def test_rule_5_a_repeated_or_older_roster_changes_nothing(bench: Bench) -> None:

@@ -10,6 +10,7 @@ from unittest.mock import patch
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from messages.asap.plain import plain_fields
 from messages.asap.reader import Reading
 from messages.asap.records import SegmentReader
 from messages.asap.table import VERSIONS, table
@@ -49,6 +50,7 @@ LIKELY = st.sampled_from(
         *("F", "X", "CT", "06103", "06103-1234", "20261120", "20261121", "20261125", "19050101", "19000101"),
         *("20260230", "00093005801", "0093-0058-01", "99999123456", "1234567893", "1234567890", "AS1234563"),
         *("AS1234560", "as1234563", "UNKNOWN", "Report", "zero", "A" * 11, "B" * 60, "²", "\x85", "Zoë"),
+        *("Alder ", " Kim", "\u00a0", "f", "ct", "30.0", "AS1234563-012", "(860) 555-0123"),
     )
 )
 CHANGES = st.dictionaries(st.sampled_from(RECORD_FIELDS), LIKELY | TEXT, max_size=6)
@@ -84,8 +86,8 @@ BLOCKS = st.lists(
 
 
 def writable(values: Mapping[str, str], style: Style) -> dict[str, str]:
-    """Remove the separators of the file, because ASAP cannot write them."""
-    marks = str.maketrans({style.separator: "", style.terminator: ""})
+    """Remove the separators of the file, because the writer does not escape them."""
+    marks = str.maketrans({style.separator: "", style.terminator: "", "^": ""})
     return {name: text.translate(marks).strip() for name, text in values.items()}
 
 
@@ -133,12 +135,14 @@ def test_a_written_file_is_read_back_equal(
     assert [each.pharmacy for each in found] == [place for place, _ in written]
 
     def cut(segment: str, values: Mapping[str, str]) -> list[str]:
-        return [values.get(field.name, "") for field in table(version)[segment]]
+        return plain_fields([segment, *(values.get(field.name, "") for field in table(version)[segment])])[1:]
 
     for each, (_, one) in zip(found, written, strict=True):
         for segment, fields in (("PAT", each.pat), ("DSP", each.dsp), ("PRE", each.pre), ("AIR", each.air)):
             assert list(fields[1:]) == cut(segment, one.values)
-        assert [list(cdi[1:]) for cdi in each.cdi] == [cut("CDI", cdi) for cdi in one.ingredients]
+        assert [list(cdi[1:]) for cdi in each.cdi] == [
+            cut("CDI", cdi) for cdi in one.ingredients if any(cut("CDI", cdi))
+        ]
     assert [list(each.fields[1:]) for each in reading.pharmacies] == [cut("PHA", pharmacy) for pharmacy, _ in blocks]
 
 
@@ -148,10 +152,9 @@ def test_a_written_file_is_read_back_equal(
 def test_the_quick_check_agrees_with_the_full_check(version: str, changes: list[Mapping[str, str]]) -> None:
     body = file_of(*[Dispensing({**GOOD, **each}) for each in changes], version=version)
     quick = read(body)
-    split = SegmentReader.read
 
     def never_clean(reader: SegmentReader, text: str) -> tuple[list[str], bool]:
-        return split(reader, text)[0], False
+        return reader.read_plain(text), False
 
     with patch.object(SegmentReader, "read", never_clean):
         careful = read(body)

@@ -66,7 +66,7 @@ CASES: Sequence[tuple[str, Mapping[str, str], Faults]] = [
     ("R13-required", {"DSP16": "08"}, {("R13", E, "DSP16")}),
     ("R13-required-long", {"PAT19": "FEMALE"}, {("R13", E, "PAT19")}),
     ("R13-optional", {"DSP12": "07"}, {("R13", W, "DSP12")}),
-    ("R13-leading-zero", {"DSP11": "1"}, {("R13", W, "DSP11")}),
+    ("R13-one-digit", {"DSP11": "9"}, {("R13", W, "DSP11")}),
     ("R13-key", {"DSP13": "X1"}, {("R13", E, "DSP13")}),
     ("R14-patient", {"PAT07": ""}, {("R14", E, "PAT07")}),
     ("R14-blank", {"PAT12": " "}, {("R14", E, "PAT12")}),

@@ -72,7 +72,7 @@ CASES: Sequence[tuple[str, bytes, Faults]] = [
     ("F01-no-asap", b"%PDF-1.7 something else", {("F01", F, "TH")}),
     ("F01-without-separator", b"TH", {("F01", F, "TH")}),
     ("F01-starts-late", joined(segments(TWO)[1:]), {("F01", F, "TH")}),
-    ("F01-utf16", TWO.decode().encode("utf-16"), {("F01", F, "TH")}),
+    ("F01-utf32", TWO.decode().encode("utf-32"), {("F01", F, "TH")}),
     ("F01-nul", TWO.replace(b"Alder", b"Al\0er"), {("F01", F, "TH")}),
     ("F02-old", header(1, "3.0"), {("F02", F, "TH01")}),
     ("F02-empty", header(1, ""), {("F02", F, "TH01")}),
