@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from hashlib import sha256
 from typing import Final
 
 from handlers.context import Context
 from handlers.dates import moment_text
+from handlers.rights.staff import administrators_to_tell
 from messages.conduct import What
 from store.help_desk import conduct
 from store.help_desk.conduct import Case, Report
@@ -33,18 +35,18 @@ async def raise_case(
     report = Report(case_id, what, text, account_id, occasion=occasion)
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq or 0)
     if case is not None:
-        announce_case(context, case)
+        announce_case(context, case, await administrators_to_tell(context))
     return case is not None
 
 
-def announce_case(context: Context, case: Case) -> None:
+def announce_case(context: Context, case: Case, administrators: Sequence[str] | None = None) -> None:
     """E-mail the administrators about a new case, and publish it. The e-mail does not contain the report (rule 27)."""
     facts = {
         "reference": case.reference,
         "reported_at_text": moment_text(case.reported_at, context.policy),
         "kind": _NAMES[case.what],
     }
-    for administrator in context.programme.administrators:
+    for administrator in context.programme.administrators if administrators is None else administrators:
         context.notify("conduct.reported", administrator, facts, occasion=case.reference)
     publish_step(context, "reported", case)
 

@@ -77,18 +77,27 @@ class Section:
     """Whether the administrators must do something. The subject of the e-mail counts only these sections."""
     is_listed: bool = True
     """Whether the list ``today`` has the section too."""
+    about: str = ""
+    """What the id at the start of each row names, if the section has no page that says so."""
 
 
 _registered: list[Section] = []
 
 
 def digest_section(
-    place: int, title: str, to_do: str, *, page: str = "", needs_you: bool = True, is_listed: bool = True
+    place: int,
+    title: str,
+    to_do: str,
+    *,
+    page: str = "",
+    needs_you: bool = True,
+    is_listed: bool = True,
+    about: str = "",
 ) -> Callable[[Find], Find]:
     """Add a section to the digest. The function finds its rows. Sections are sorted by place."""
 
     def register(find: Find) -> Find:
-        _registered.append(Section(place, title, to_do, find, page, needs_you, is_listed))
+        _registered.append(Section(place, title, to_do, find, page, needs_you, is_listed, about))
         return find
 
     return register

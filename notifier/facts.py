@@ -146,6 +146,20 @@ def joined(names: Sequence[str]) -> str:
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
+_RANDOM_ID = re.compile(r"\b([0-9a-f]{8})(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}\b")
+
+
+def is_quotable(reference: str) -> bool:
+    """Return whether a person could read a reference out on the phone. Nobody does that with 32 random digits."""
+    return _RANDOM_ID.fullmatch(reference) is None
+
+
+def listed(row: str, noun: str = "") -> str:
+    """Return a row of the daily e-mail: say what its id names, and show only the beginning of a random id."""
+    row = _RANDOM_ID.sub(r"\1", row)
+    return f"{noun} {row}" if noun and not re.fullmatch(r"and \d+ more", row) else row
+
+
 def _items(value: object, where: str) -> Sequence[object]:
     if not isinstance(value, list | tuple):
         raise _fault(where, "wrong_shape", "must be a list")

@@ -33,6 +33,7 @@ async def expired_credentials(context: DigestContext) -> Rows:
     42,
     "Prescribers without an account",
     "Remind them to register. Tell the licensing office who has retired.",
+    about="CSP number",
 )
 async def unregistered_holders(context: DigestContext) -> Rows:
     """Return the numbers of valid CSP registrations whose holders have no account (rule 5)."""
@@ -49,6 +50,11 @@ async def unregistered_holders(context: DigestContext) -> Rows:
 async def changes_reported(context: DigestContext) -> Rows:
     """Return who changed which parts of their profile since the last digest, without the values (rules 22, 27)."""
     changed = await suspensions.reported_changes(context.tx, *context.since_last)
-    return first_rows(
-        [f"{account_id}: new {', '.join(fields).replace('_', ' ')}" for account_id, fields in changed.items()]
-    )
+    return first_rows([f"{account_id}: {_change(fields)}" for account_id, fields in changed.items()])
+
+
+def _change(fields: list[str]) -> str:
+    """Write "new job, phone; on leave". The history has the value of an employment or role after its field and a colon."""
+    new = [one for one in fields if ": " not in one]
+    states = [one.partition(": ")[2] for one in fields if ": " in one]
+    return "; ".join([*([f"new {', '.join(new)}"] if new else []), *states]).replace("_", " ")

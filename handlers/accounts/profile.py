@@ -32,6 +32,14 @@ def _check_open(account: Account) -> None:
         raise Refuse("account_closed", "The account is revoked or deactivated (rule 20).", field="account_id")
 
 
+_WITH_STATE = ("employment", "role")
+_STATES = {
+    "employed": "is employed", "self_employed": "is self-employed", "on_leave": "is on leave",
+    "ended": "is no longer employed", "retired": "has retired", "given_up": "no longer works in this role",
+    "kept": "still works in this role",
+}  # fmt: skip
+
+
 @handles(AccountProfileChanged)
 async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done:
     """Store the reported profile. Ask administrators to check a change that ends eligibility (rule 22)."""
@@ -41,7 +49,8 @@ async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done
         raise ACCOUNT_UNKNOWN
     _check_open(account)
     await accounts.set_profile(context.tx, account, message)
-    changed = sorted(message.model_dump(exclude_none=True, exclude={"account_id"}))
+    given = message.model_dump(exclude_none=True, exclude={"account_id"})
+    changed = [f"{name}: {_STATES[given[name]]}" if name in _WITH_STATE else name for name in sorted(given)]
     await record(context, account.account_id, "profile", "reported", "user", ", ".join(changed))
     why = None
     if message.employment in ("ended", "retired"):

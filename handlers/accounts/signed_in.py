@@ -58,11 +58,12 @@ async def _account(context: Context, account: Account, seconds_left: int) -> Sig
 async def _rights(context: Context, account: Account, role: Role) -> tuple[Right, ...]:
     may_administer = await is_administrator(context, account.email)
     is_listed = normalise_address(account.email) in map(normalise_address, context.programme.support_staff)
+    prescribes = role.delegates or not {"dea_number", "institution_dea_number"}.isdisjoint(role.fields)
     has: dict[Right, bool] = {
         "tickets": True,
         "pharmacy": await reports_for_pharmacy(context, account.email),
         "search": role.history in ("treating", "animals"),
-        "reviews": role.queries in ("yes", "for_supervisor"),
+        "reviews": role.is_delegate or (role.history == "treating" and prescribes),
         "supervise": role.delegates,
         "delegate": role.is_delegate,
         "cases": role.queries == "with_case",

@@ -26,7 +26,7 @@ GROUNDS: Mapping[str, str] = MappingProxyType({
     "credential_lost": "Our records show that a registration or license you need has ended.",
     "on_request": "You asked us to.",
     "left_profession": "Our records show that you left the profession.",
-    "not_eligible": "Your present job does not include access.",
+    "not_eligible": "You are no longer eligible for access.",
     "other": "An administrator made this decision.",
 })  # fmt: skip
 """The text in e-mails for each reason of rule 20."""

@@ -19,7 +19,13 @@ async def tickets_past_target(context: DigestContext) -> Rows:
     )
 
 
-@digest_section(71, "New tickets", "Nothing to do, unless you want to take one.", page="admin_ticket", needs_you=False)
+@digest_section(
+    71,
+    "New tickets",
+    "Each one needs an answer by its deadline. If you have no support staff, answer it yourself.",
+    page="admin_ticket",
+    needs_you=False,
+)
 async def tickets_opened(context: DigestContext) -> Rows:
     """Return the new medium and low tickets. There was no e-mail about them (rule 74)."""
     since, until = context.since_last

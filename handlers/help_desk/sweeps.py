@@ -8,6 +8,7 @@ from handlers.context import Context
 from handlers.dates import moment_text
 from handlers.help_desk.conduct import raise_case
 from handlers.help_desk.states import category_name
+from handlers.rights.staff import administrators_to_tell, on_call_to_tell
 from handlers.sweeps import every
 from store.help_desk.ticket_targets import TargetNotice, take_due_notices
 from store.messaging import dead_letters
@@ -26,11 +27,10 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
 @every(minutes=1, is_for_staff=True)
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
     """Tell administrators, and for critical tickets the person on call, when a target is near or missed."""
-    programme = context.programme
     async for page in take_due_notices(context.tx, context.now):
         for target in page:
-            on_call = programme.critical_ticket_recipients if target.category == "critical" else ()
-            for person in dict.fromkeys((*programme.administrators, *on_call)):
+            on_call = await on_call_to_tell(context) if target.category == "critical" else ()
+            for person in dict.fromkeys((*await administrators_to_tell(context), *on_call)):
                 _notify(context, target, person)
         yield
 

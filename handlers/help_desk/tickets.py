@@ -15,6 +15,7 @@ from handlers.help_desk.states import category_name, next_state, reopen_until
 from handlers.help_desk.targets import promise
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.staff import administrators_to_tell, on_call_to_tell
 from messages.message import normalise_address
 from messages.ticket import (
     TicketAnswered,
@@ -62,7 +63,7 @@ async def opened(context: HandlerContext[TicketOpened]) -> Done:
         occasion=ticket.number,
     )
     if ticket.category == "high":
-        for administrator in context.programme.administrators:
+        for administrator in await administrators_to_tell(context):
             who = {"requester_name": message.requester_name}
             context.notify("ticket.opened_administrators", administrator, facts | who, occasion=ticket.number)
     _publish(context, "opened", ticket)
@@ -209,7 +210,7 @@ async def _begin_targets(context: HandlerContext[Any], ticket: Ticket) -> dict[s
             "since_text": moment_text(context.now, context.policy),
             **due,
         }
-        for person in context.programme.critical_ticket_recipients:
+        for person in await on_call_to_tell(context):
             context.notify("ticket.critical", person, facts, occasion=f"{ticket.number}:{ticket.period}")
     return due
 

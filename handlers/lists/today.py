@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.digest import DigestContext, sections
+from handlers.digest import DigestContext, Section, sections
 from handlers.lists import owners
 from handlers.lists.reading import computed
 from messages.lists.today import TodayRow, TodaySection
-from store.accounts import accounts
+from store.accounts import accounts, numbers
 from store.contract import Row, Transaction
+from store.help_desk import tickets
 from store.operations import sweep_runs
 from store.registration import registrations
 
@@ -38,21 +39,35 @@ async def today(context: AnyContext, _: Sequence[Row]) -> Sequence[TodaySection]
                     needs_you=section.needs_you,
                     number=found.number,
                     page=section.page or None,
-                    rows=tuple([await _row(tx, text, section.page) for text in found.rows]),
+                    rows=tuple([await _row(tx, text, section) for text in found.rows]),
                     left_out=found.left_out,
                 )
             )
     return listed
 
 
-async def _row(tx: Transaction, text: str, page: str) -> TodayRow:
-    """Return a row with the names of users. The e-mail has only their ids (rule 27)."""
+async def _row(tx: Transaction, text: str, section: Section) -> TodayRow:
+    """Return a row with names in place of ids. The e-mail has only the ids (rule 27)."""
     if (by := _BY_USER.search(text)) and (name := await _name(tx, by[1])):
         text = text[: by.start(1)] + name + text[by.end(1) :]
-    if not page or not (parts := _BEGINS_WITH_ID.fullmatch(text)):
-        return TodayRow(text=text)
-    name = await _name(tx, parts[1]) if page in _ABOUT_PEOPLE else None
-    return TodayRow(text=parts[2], reference=parts[1], name=name)
+    parts = _BEGINS_WITH_ID.fullmatch(text)
+    if parts and section.page:
+        return TodayRow(text=parts[2], reference=parts[1], name=await _called(tx, parts[1], section.page))
+    if parts and section.about == "Alert":
+        return TodayRow(text=parts[2], reference=parts[1], name="Alert", about="alert")
+    if parts and section.about == "Prescriber":
+        holders = [one for one in await numbers.holders(tx, parts[1]) if one.is_open]
+        if len(holders) == 1:
+            name = await _name(tx, holders[0].registration_id)
+            return TodayRow(text=parts[2], reference=holders[0].registration_id, name=name, about="account")
+        text += "; no single account has this number"
+    return TodayRow(text=f"{section.about} {text}".lstrip())
+
+
+async def _called(tx: Transaction, reference: str, page: str) -> str | None:
+    if page == "admin_ticket":
+        return f"{await tickets.subject_of(tx, reference)} ({reference})"
+    return await _name(tx, reference) if page in _ABOUT_PEOPLE else None
 
 
 async def _name(tx: Transaction, person_id: str) -> str | None:

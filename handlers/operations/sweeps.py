@@ -11,6 +11,7 @@ from pydantic import JsonValue
 from handlers import needs
 from handlers.context import Context
 from handlers.digest import DigestContext, sections
+from handlers.rights.staff import administrators_to_tell
 from handlers.sweeps import ChoreSweep, daily, every
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
@@ -31,11 +32,12 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
             more = [f"and {found.left_out} more"] if found.left_out else []
             rows: list[JsonValue] = [*found.rows, *more]
             title = f"{section.title} ({found.number})" if found.number else section.title
-            parts.append({"title": title, "to_do": section.to_do, "page": section.page or None, "rows": rows})
+            part: dict[str, JsonValue] = {"title": title, "to_do": section.to_do, "page": section.page or None}
+            parts.append(part | {"rows": rows} | ({"about": section.about} if section.about else {}))
             to_do += found.number if section.needs_you else 0
     if waiting:
         facts: dict[str, JsonValue] = {"date": today.isoformat(), "to_do": to_do, "sections": parts}
-        for administrator in context.programme.administrators:
+        for administrator in await administrators_to_tell(context):
             context.notify("administrators.digest", administrator, facts)
     yield
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
+from itertools import chain
 
 from handlers.accounts.delegates import supervisors_of
 from handlers.accounts.passwords import hash_first_password, open_sealed
@@ -17,6 +19,7 @@ from handlers.registration.states import Facts, state_of
 from handlers.registration.transitions import close, load_for_step, role_of, save
 from handlers.registry import handles
 from handlers.roles import Role
+from messages.errors import FieldFault
 from messages.registration import (
     Applicant,
     RegistrationDocumentReceived,
@@ -43,7 +46,8 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     message, registration_id = context.message, context.message.registration_id
     if await registrations.get(context.tx, registration_id) is not None:
         raise Refuse("registration_exists", "A registration of this id exists already.", field="registration_id")
-    role, form = await _check_application(context, message)
+    await _check_address(context, message.email)
+    role, form = await _check_answers(context, message)
     await check_consent(context, message.consent)
     supervisors = await supervisors_of(context, message.supervisors)
     link = new_link(context.programme.vault, "/verify", registration_id)
@@ -67,21 +71,37 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
 
 @handles(RegistrationFormChecked, only_reads=True)
 async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
-    """Refuse a form as its submission would be refused (rules 2, 3, 7)."""
-    await _check_application(context, context.message)
-    await supervisors_of(context, context.message.supervisors)
+    """Refuse a form as its submission would be refused, with the faults of all its parts (rules 2, 3, 7)."""
+    message, refused = context.message, list[Refuse]()
+    for check in (
+        partial(_check_address, context, message.email),
+        partial(_check_answers, context, message),
+        partial(supervisors_of, context, message.supervisors),
+    ):
+        try:
+            await check()
+        except Refuse as refusal:
+            refused.append(refusal)
+    if len(refused) > 1:
+        faults = [one.faults or (FieldFault(one.field or "", one.code, one.text),) for one in refused]
+        raise replace(refused[0], faults=tuple(chain(*faults)))
+    if refused:
+        raise refused[0]
     return DONE
 
 
-async def _check_application(
-    context: AnyContext, message: RegistrationSubmitted | RegistrationFormChecked
-) -> tuple[Role, Applicant]:
-    if await registrations.address_in_use(context.tx, message.email):
+async def _check_address(context: AnyContext, address: str) -> None:
+    if await registrations.address_in_use(context.tx, address):
         raise Refuse(
             "address_in_use",
             "The address is linked to a pending registration or an active account (rule 2).",
             field="email",
         )
+
+
+async def _check_answers(
+    context: AnyContext, message: RegistrationSubmitted | RegistrationFormChecked
+) -> tuple[Role, Applicant]:
     role = context.programme.roles.find(message.role)
     if role is None:
         names = ", ".join(sorted(one.name for one in context.programme.roles))
@@ -106,6 +126,8 @@ def hash_token(message: RegistrationEmailVerified, context: PrepareContext) -> s
 @handles(RegistrationEmailVerified, prepare=hash_token)
 async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]) -> Done:
     """Store that the address is verified, and ask the supervisors for approval (rules 7, 13)."""
+    if await registrations.get(context.tx, context.message.registration_id) is None:  # its link cannot have come first
+        raise Refuse("link_unknown", "No link was sent for this id (rule 13).", field="registration_id")
     registration = await load_for_step(context, "email_verified")
     if context.prepared != registration.verification_hash:
         raise Refuse("link_unknown", "The link is not the one that was sent last (rule 13).", field="token")

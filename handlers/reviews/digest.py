@@ -10,7 +10,7 @@ from store.reviews import alerts, reviews, treatments
 _MISSED_DAYS = 30
 
 
-@digest_section(50, "New alerts about patients", "Read each one. Withdraw those that should not stay.")
+@digest_section(50, "New alerts about patients", "Read each one. Withdraw those that should not stay.", about="Alert")
 async def alerts_posted(context: DigestContext) -> Rows:
     """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
     from_at, to_at = context.since_last
@@ -30,7 +30,7 @@ async def queries_refused(context: DigestContext) -> Rows:
     )
 
 
-@digest_section(60, "Prescriptions without a patient review", "Talk to these prescribers.")
+@digest_section(60, "Prescriptions without a patient review", "Talk to these prescribers.", about="Prescriber")
 async def reviews_missed(context: DigestContext) -> Rows:
     """Return the prescribers who wrote without a review in time in the last 30 days, and how often (rule 51)."""
     from_on = context.today - timedelta(days=_MISSED_DAYS)

@@ -21,6 +21,21 @@ async def is_administrator(context: Context, address: str) -> bool:
     return _is_allowed(await _held_by(context, address), address, context.programme.administrators)
 
 
+async def administrators_to_tell(context: Context) -> list[str]:
+    """Return the address of each administrator once. Whoever may act as one gets their e-mails, and nobody else."""
+    found = [one for one in context.programme.administrators if await is_administrator(context, one)]
+    for role in context.programme.roles:
+        if role.is_admin:
+            found += [one for one in await addresses.of_role(context.tx, role.name) if not _is_named(one, found)]
+    return found
+
+
+async def on_call_to_tell(context: Context) -> list[str]:
+    """Return who gets e-mails about critical tickets: the people on call who still have access, or else the administrators."""
+    on_call = [one for one in context.programme.on_call if await _held_by(context, one) != "ended"]
+    return on_call or await administrators_to_tell(context)
+
+
 async def check_administrator(context: Context, address: str, field: str = "administrator") -> None:
     """Refuse the message unless the address belongs to an administrator."""
     if not await is_administrator(context, address):

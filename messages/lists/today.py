@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from messages.history_report import Shown
 
 
 class TodayRow(Shown):
-    """One thing that waits. If its section has a page, ``reference`` is the id there, and ``name`` what people call it."""
+    """One thing that waits. ``reference`` is its id on the section's page, and ``name`` what people call it.
+
+    In a section without a page, ``about`` says what the id names: an ``account`` or an ``alert``.
+    """
 
     text: str
     reference: str | None = None
     name: str | None = None
+    about: Literal["account", "alert"] | None = None
 
 
 class TodaySection(Shown):

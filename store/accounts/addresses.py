@@ -32,3 +32,8 @@ async def accounts_of(tx: Transaction, address: str) -> Sequence[KnownAccount]:
         )
         for row in await tx.rows("addresses.accounts", email_key=key)
     ]
+
+
+async def of_role(tx: Transaction, role: str) -> Sequence[str]:
+    """Return the addresses of the active accounts with this role, the oldest first."""
+    return [row["email"] for row in await tx.rows("addresses.of_role", role=role)]

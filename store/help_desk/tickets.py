@@ -97,6 +97,12 @@ async def opened_since(tx: Transaction, since: datetime, until: datetime) -> Seq
     return [(row["number"], row["category"]) for row in rows]
 
 
+async def subject_of(tx: Transaction, number: str) -> str | None:
+    """Return the subject of the ticket with this number."""
+    row = await tx.row("tickets.subject", number=number)
+    return None if row is None else row["subject"]
+
+
 async def _record(tx: Transaction, ticket: Ticket, step: Step) -> None:
     values = values_of("tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)
     await tx.run("tickets.record", **values)

@@ -5,3 +5,7 @@ SELECT account_id, role, state, email_key FROM accounts WHERE account_id IN (
     UNION SELECT registration_id FROM registrations WHERE email_key = :email_key
     UNION SELECT account_id FROM address_changes WHERE lower(new_email) = :email_key AND state = 'used')
 ORDER BY no DESC
+
+-- name: of_role
+-- Rule 10: The addresses of a role's active accounts.
+SELECT email FROM accounts WHERE role = :role AND state = 'active' ORDER BY no

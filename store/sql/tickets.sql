@@ -29,3 +29,6 @@ WHERE no = :no AND revision = :revision
 -- One step. It is kept for ever (rules 73 and 75).
 INSERT INTO ticket_history (ticket_no, revision, act, actor, state, category, target, text, acted_at, seq)
 VALUES (:ticket_no, :revision, :act, :actor, :state, :category, :target, :text, :acted_at, :seq)
+
+-- name: subject
+SELECT subject FROM tickets WHERE number = :number AND number <> ''

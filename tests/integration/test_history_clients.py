@@ -66,7 +66,7 @@ async def test_a_doctor_sees_the_history_on_a_terminal_and_as_a_page(site: Site,
     """One exact person is shown at once. Of several similar ones the doctor chooses. Nobody is found for another name."""
     page = tmp_path / "robin.html"
     code, shown = await run(site, *PMP, "history", *ROBIN, "--html", str(page))
-    assert (code, "Robin Example, born 1 Jan 1980" in shown) == (0, True), shown
+    assert (code, "Robin Example, born Jan 1, 1980" in shown) == (0, True), shown
     assert "Active today    Oxycodone 10 mg, 30 MME a day, until" in shown
     assert "Could be the same patient: Robyn Example" in shown
     assert "<h2>Timeline</h2>" in page.read_text()
@@ -123,7 +123,7 @@ async def test_an_administrator_compares_two_patients_and_merges_them(site: Site
     decision = ("1", "--why", "The pharmacy says so.")
     shown = await patients("show", *decision)
     rows = {line[:12].strip(): " ".join(line[12:].split()) for line in shown.splitlines()}
-    assert (rows["last name"], rows["birth date"]) == ("Example Example same", "1 Jan 1980 1 Jan 1980 same")
+    assert (rows["last name"], rows["birth date"]) == ("Example Example same", "Jan 1, 1980 Jan 1, 1980 same")
     assert rows["first name"] in ("Robin Robyn similar", "Robyn Robin similar")
     for command, state in (("merge", "merged"), ("undo", "declined")):
         await patients(command, *decision, "--as", "administrators@example.org")

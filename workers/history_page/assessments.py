@@ -50,4 +50,5 @@ def _at_least(one: Assessment, limits: Thresholds) -> str:
 
 def _people(one: Assessment, limits: Thresholds) -> str:
     people = f"{count(int(one.highest), 'prescriber')} and {count(one.pharmacies or 0, 'pharmacy', 'pharmacies')}"
-    return f"{people} within {limits.window_days} days (threshold {limits.prescribers} and {limits.pharmacies})"
+    threshold = f"{limits.prescribers} prescribers and {limits.pharmacies} pharmacies"
+    return f"{people} within {limits.window_days} days (threshold {threshold})"

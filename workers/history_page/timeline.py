@@ -66,7 +66,7 @@ class Scale:
         years = [*later, first]
         months = [Label(f"{day:%b}", self.at(day), "start", 31) for day in self.months()]
         if self.first.day != 1:
-            months.append(Label(f"{self.first.day} {self.first:%b}", 0, "start", 31))
+            months.append(Label(f"{self.first:%b} {self.first.day}", 0, "start", 31))
         return spaced([*now, *(Label(str(day.year), self.at(day), "start", 13) for day in years)]) + spaced(months)
 
     def _ends(self, first: date, last: date) -> tuple[int, int]:

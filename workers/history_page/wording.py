@@ -18,31 +18,32 @@ _STATE = re.compile(r"\b[A-Z]{2}(?= [0-9]{5})|\b(?:[BCDFGHJKLMNPQRSTVWXZ]{3,}|NE
 
 
 def short(day: date) -> str:
-    """Write 7 Dec 2026. A figure space keeps single digits in line."""
-    return f"{day.day:\u2007>2}\u00a0{_MONTHS[day.month - 1][:3]}\u00a0{day.year}"
+    """Write Dec 7, 2026. A figure space keeps single digits in line."""
+    return f"{_MONTHS[day.month - 1][:3]}\u00a0{day.day:\u2007>2},\u00a0{day.year}"
 
 
 def inline(day: date) -> str:
-    """Write 7 Dec 2026 inside a sentence."""
-    return short(day).strip("\u2007")
+    """Write Dec 7, 2026 inside a sentence."""
+    return short(day).replace("\u2007", "")
 
 
 def brief(day: date, *, column: bool = False) -> str:
-    """Write 7 Dec, where the year is plain."""
-    return short(day)[:-5] if column else inline(day)[:-5]
+    """Write Dec 7, where the year is plain."""
+    return short(day)[:-6] if column else inline(day)[:-6]
 
 
 def long(day: date, today: date) -> str:
-    """Write 7 December, as in a sentence. Another year than this one is named."""
-    return f"{day.day}\u00a0{_MONTHS[day.month - 1]}" + (f"\u00a0{day.year}" if day.year != today.year else "")
+    """Write December 7, as in a sentence. Another year than this one is named."""
+    return f"{_MONTHS[day.month - 1]}\u00a0{day.day}" + (f",\u00a0{day.year}" if day.year != today.year else "")
 
 
 def span(first: date, last: date, today: date) -> str:
-    """Write 8–17 May, or 28 September – 4 October."""
+    """Write May 8–17, or September 28 – October 4."""
     if first == last:
         return long(first, today)
-    is_one_month = (first.year, first.month) == (last.year, last.month)
-    return f"{first.day if is_one_month else long(first, today) + ' '}–{'' if is_one_month else ' '}{long(last, today)}"
+    if (first.year, first.month) != (last.year, last.month):
+        return f"{long(first, today)} – {long(last, today)}"
+    return long(last, today).replace(str(last.day), f"{first.day}–{last.day}", 1)
 
 
 def count(number: int, one: str, many: str = "") -> str:

@@ -13,6 +13,7 @@ from typing import Final
 from handlers.context import Programme
 from handlers.policy import Policy
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Patient, Prescriber, Record
+from messages.dispensation_details import DispenserDetails
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured
 from messages.registration import Applicant, Consent, RegistrationSubmitted
@@ -32,7 +33,7 @@ These are sample terms for a trial site. A real program publishes its own.
 1. Look up a patient only for the work that your role allows.
 2. Keep your password to yourself. Everything done with your account is recorded under your name.
 3. Tell the program when your name, workplace or license changes."""
-_BY: Final = "pmp up"
+_BY: Final = "Sample data"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +54,10 @@ _USERS: Final = {
     "registry": _User("Medical Marijuana Registry", Applicant(first_name="Chris", last_name="Aspen", agency_name="Registry")),
     "admin": _User("Admin", Applicant(first_name="Alex", last_name="Willow", employer_name="Program office")),
 }  # fmt: skip
-_PHARMACY: Final = Dispenser(dea="FM5550137", name="Main Street Pharmacy")
+_PHARMACY: Final = Dispenser(
+    dea="FM5550137", name="Main Street Pharmacy",
+    details=DispenserDetails(address="1 Main Street", city="Hartford", state="CT", zip="06103", phone="8605550137"),
+)  # fmt: skip
 _PATIENT: Final = Patient(
     last_name="Juniper", first_name="Casey", date_of_birth=date(1975, 4, 28), gender="F", address="12 Example Lane",
     city="Hartford", state="CT", zip="06103",

@@ -111,9 +111,10 @@ def _detour(visit: Visit, page: Page) -> Response | None:
     url, user = visit.request.url, visit.visitor
     back = urlencode({"next": quote(url.path) + (f"?{url.query}" if url.query else "")}, safe="/")
     if user is None and not page.admits(None):
-        return visit.redirect(
-            f"/sign-in?{back}", "Your session has ended. Sign in again." if visit.secret.is_session else ""
-        )
+        ended = "Your session has ended. Sign in again."
+        if url.path.startswith("/registrations/"):
+            ended += " A decision on your registration also ends it. If we approved you, your password is the same."
+        return visit.redirect(f"/sign-in?{back}", ended if visit.secret.is_session else "")
     if user is not None and page.is_gated and user.factor == "needed":
         return visit.redirect(f"/account/factor?{back}")
     if user is not None and page.is_gated and user.terms_to_accept:

@@ -15,7 +15,7 @@ from starlette.responses import Response
 
 from workers.portal.site import PortalSettings
 
-SESSION, NOTICE = "pmp-portal", "pmp-notice"
+SESSION, NOTICE, WANTED = "pmp-portal", "pmp-notice", "pmp-wanted"
 _SECRET = re.compile(r"[sv][0-9a-f]{64}")
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from calendar import month_name
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import date
@@ -10,6 +11,8 @@ from typing import Any, ClassVar
 
 from workers.portal.posted import UNSHOWN, Posted, Upload
 from workers.portal.wording import size
+
+_MONTHS = {name.casefold()[:size]: str(no) for no, name in enumerate(month_name) if name for size in (3, 4, 9)}
 
 
 class Mistake(Exception):
@@ -173,8 +176,9 @@ class Date(Field):
         month, day, year = (posted.get(f"{self.name}-{part}").strip() for part in ("month", "day", "year"))
         if not (month or day or year):
             return None
+        month = _MONTHS.get(month.casefold().removesuffix("."), month)
         if not re.fullmatch(r"\d{1,2} \d{1,2} \d{4}", f"{month} {day} {year}", re.ASCII):
-            raise Mistake(f"“{self.label}” needs a month, a day and a year of four digits, in numbers.")
+            raise Mistake(f"“{self.label}” needs a month, a day and a year of four digits, like 4 28 1986.")
         try:
             return date(int(year), int(month), int(day))
         except ValueError:

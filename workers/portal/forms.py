@@ -106,6 +106,34 @@ class Form:
             self.fail(wording.AWAY)
         return None
 
+    async def check(self, model: type[Message], stand_ins: Mapping[str, Any], /, **more: Any) -> bool:
+        """Find all errors at once, with a message that changes nothing. Return whether there are none.
+
+        Values with an error are left out, so that the workers judge the others. ``stand_ins`` replace those that must be there.
+        """
+        values, found = self.values, {}
+        for _ in range(2):  # first the model's faults, then the workers'
+            found, self.errors = self.errors | found, {}
+            self.values = {name: stand_ins.get(name) if name in found else value for name, value in values.items()}
+            if await self.send(model, **more) or self.refusal or "" in self.errors:
+                break
+        found = self.errors | found
+        self.values, self.errors = values, {name: found[name] for name in ("", *self.fields) if name in found}
+        return not self.errors
+
+    def summary(self) -> list[tuple[str, str]]:
+        """Return each error with the name of its field. Where several fields are shown, the text says which one it is."""
+        labels = {name: one.label for name, one in self.fields.items() if one.label and one.widget != "link"}
+        return [
+            (
+                name,
+                text
+                if len(labels) < 2 or labels.get(name, "").casefold() in text.casefold()
+                else f"{labels[name]}: {text}",
+            )
+            for name, text in self.errors.items()
+        ]
+
     def show_refusal(self, answer: Answer) -> None:
         """Show why the workers refused, at the fields that they name."""
         self.refusal = answer

@@ -13,6 +13,7 @@ _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
     ("History requests", "/admin/requests", "administer"),
     ("Help desk", "/admin/tickets", "support"),
     ("Misuse", "/admin/conduct", "administer"),
+    ("Alerts", "/alerts/posted", "administer"),
     ("Agencies", "/admin/agencies", "administer"),
     ("Terms", "/admin/terms", "administer"),
     ("Patients", "/search", "administer"),
@@ -38,7 +39,9 @@ def links_of(user: SignedIn | None) -> list[tuple[str, str]]:
     links = [(label, path) for label, path, right in _LINKS if right in user.rights]
     if user.holder == "applicant" and "registration" in user.rights:
         links.insert(0, ("My registration", f"/registrations/{user.id}"))
-    if {"reviews", "supervise"} & set(user.rights):
+    if "search" in user.rights and "reviews" not in user.rights:
+        links.append(("Alerts I posted", "/alerts/posted"))
+    if "search" in user.rights or "supervise" in user.rights:
         links.append(("To do", "/to-do"))
     if "tickets" in user.rights:
         links.append(("My tickets", "/tickets"))

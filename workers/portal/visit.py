@@ -22,7 +22,7 @@ from messages.list import PUBLIC_LISTS, ListPage, ListRequested
 from messages.message import Message
 from messages.session import SessionChecked, SignedIn, session_hash
 from workers.portal.acting import NotAllowed, with_acting_person
-from workers.portal.cookies import NOTICE, SESSION, BrowserSecret, cookie_name, set_cookie
+from workers.portal.cookies import NOTICE, SESSION, WANTED, BrowserSecret, cookie_name, set_cookie
 from workers.portal.navigation import home_of, links_of
 from workers.portal.posted import Posted
 from workers.portal.rendering import templates
@@ -88,6 +88,17 @@ class Visit:
         """Return where the user wanted to go before signing in, or the start page. Never another site."""
         wanted = self.request.query_params.get("next", "")
         return wanted if _LOCAL_PATH.fullmatch(wanted) else "/"
+
+    @property
+    def remembered_page(self) -> str:
+        """Return the ``next_page`` that this browser had when it asked for a one-time link, or the start page."""
+        wanted = self.secret.unlock(self._cookie(WANTED))
+        return wanted if _LOCAL_PATH.fullmatch(wanted) else "/"
+
+    def remember_next_page(self, response: Response) -> Response:
+        """Keep ``next_page`` in the browser, because the link in an e-mail cannot carry it."""
+        set_cookie(response, WANTED, self.secret.lock(self.next_page), self.site.settings)
+        return response
 
     def with_next(self, path: str) -> str:
         """Return the address of a further step, after which ``next_page`` is still the same."""

@@ -9,6 +9,7 @@ from typing import Final
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
+from handlers.accounts.states import GROUNDS
 from messages.account import (
     AccountDeactivated,
     AccountEligibilityKept,
@@ -40,6 +41,7 @@ _DEPARTURES: Final = {
     "not_eligible": "Is no longer eligible",
     "other": "Another reason",
 }
+_MAILED: Final = {ground: f"The e-mail says: “{text}”" for ground, text in GROUNDS.items()}
 _REASON: Final = Text("reason", "Explanation", hint="The user reads this in the e-mail.", rows=4, is_optional=True)
 _UNTIL: Final = Date(
     "until",
@@ -94,7 +96,7 @@ _ACTS: Final = {
         "Suspend account",
         "The user is signed out at once and cannot sign in. Delegates can no longer search in this user’s name.",
         "The account is suspended. The user gets an e-mail.",
-        (Choice("ground", "Reason", options=_BREACHES), _REASON, _UNTIL),
+        (Choice("ground", "Reason", options=_BREACHES, hints=_MAILED), _REASON, _UNTIL),
         is_dangerous=True,
     ),
     "deactivate": _Act(
@@ -102,7 +104,7 @@ _ACTS: Final = {
         "Deactivate account",
         "Close an account that is no longer needed. The user is signed out at once. The account’s records are kept.",
         "The account is deactivated. The user gets an e-mail.",
-        (Choice("ground", "Reason", options=_DEPARTURES), _REASON),
+        (Choice("ground", "Reason", options=_DEPARTURES, hints=_MAILED), _REASON),
         is_dangerous=True,
     ),
     "revoke": _Act(
@@ -110,7 +112,7 @@ _ACTS: Final = {
         "Revoke access",
         "Close the account because of a violation. The user is signed out at once. The account’s records are kept.",
         "Access is revoked. The user gets an e-mail.",
-        (Choice("ground", "Reason", options=_BREACHES), _REASON),
+        (Choice("ground", "Reason", options=_BREACHES, hints=_MAILED), _REASON),
         is_dangerous=True,
     ),
     "remove-factor": _Act(

@@ -35,11 +35,24 @@ def show_answer(visit: Visit, answer: Answer, *, is_reopened: bool = False) -> R
         article=embedded.report_article(opened, add_form="" if is_reopened else "add"),
         running_head=embedded.running_head(opened.report),
         nonce=nonce,
+        searched=_other_than_found(opened.report),
         answer=opened,
         is_reopened=is_reopened,
     )
     response.headers.update(policy_with_style(nonce))
     return response
+
+
+def _other_than_found(report: HistoryReport) -> str:
+    """Return whom the user asked for, if no record is written so. The search also finds swapped names and typing errors."""
+    asked, patient = report.criteria, report.patient
+    if asked is None or patient is None:
+        return ""
+    typed, *found = (
+        (one.first_name.casefold(), one.last_name.casefold(), one.date_of_birth)
+        for one in (asked, patient, *patient.identities)
+    )
+    return "" if typed in found else f"{asked.first_name} {asked.last_name}, born {wording.inline(asked.date_of_birth)}"
 
 
 def _show_fills(visit: Visit, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool) -> Response:

@@ -14,6 +14,7 @@ from workers.portal.fields import Choice, Date, Group, Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.routing import page
 from workers.portal.visit import Visit
+from workers.portal.wording import day
 
 _DECISIONS: Final = {"approve": "Approve", "deny": "Deny"}
 
@@ -75,6 +76,10 @@ async def decide(visit: Visit) -> Response:
         initial={"period.from_on": request.period.from_on, "period.to_on": request.period.to_on},
         errors={"nothing_to_decide": "This request no longer waits for a decision. Yours was not saved."},
     )
+    asked = request.period
+    for name in ("period.from_on", "period.to_on") if form.values.get("decision") == "approve" else ():
+        if (given := form.values[name]) is not None and not asked.from_on <= given <= asked.to_on:
+            form.fail(f"Enter a day within the request, from {day(asked.from_on)} to {day(asked.to_on)}.", name)
     if await form.send(HistoryRequestDecided, request_id=request.request_id):
         verb = "approved" if form.values["decision"] == "approve" else "denied"
         return visit.redirect("/admin/requests", f"You {verb} the request. The investigator gets an e-mail.")

@@ -21,6 +21,7 @@ from workers.portal.fields import Checkbox, Choice, Hidden, LinkSecret, Password
 from workers.portal.forms import Form
 from workers.portal.pages.registration_parts import SUPERVISORS, answers, programme_of, questions, role_named
 from workers.portal.routing import page
+from workers.portal.sending import Refused
 from workers.portal.visit import Visit
 
 _EMAIL: Final = Text(
@@ -35,6 +36,7 @@ _EMAIL: Final = Text(
 )
 _NO_TERMS: Final = "none"
 """The version to which an applicant agrees while the site has published no terms."""
+_STAND_INS: Final = {"email": "nobody@example.org", "applicant.first_name": "Unknown", "applicant.last_name": "Unknown"}
 NEW_LINK_ERRORS: Final = {
     "too_soon": "We sent a link a moment ago. Check your spam folder, or try again in a few minutes."
 }
@@ -60,7 +62,7 @@ async def fill_in(visit: Visit) -> Response:
     supervisors = [SUPERVISORS] if "supervisor" in role.steps else []
     details = Form(visit, _EMAIL, *questions(role), *supervisors, name=step or "details")
     details.name = "details"  # Each step posts the answers.
-    is_checked = step == "details" and await details.send(RegistrationFormChecked, role=role.name)
+    is_checked = step == "details" and await details.check(RegistrationFormChecked, _STAND_INS, role=role.name)
     if (is_checked or (step == "review" and details.is_valid)) and (
         shown := await _review(visit, programme, role, details)
     ):
@@ -130,22 +132,32 @@ async def sent(visit: Visit) -> Response:
 async def verify(visit: Visit) -> Response:
     """Confirm the address with the secret of the link, or send a new link."""
     reference = visit.path["reference"]
-    unknown = {"registration_unknown": "We do not know this link. Copy the whole link from the e-mail."}
     stale = {
         "link_expired": "This link has expired. Ask for a new one below.",
         "link_unknown": "This link does not work. Use the one in our latest e-mail, or ask for a new one below.",
     }
-    form = Form(visit, LinkSecret("token", errors=stale), button="Confirm my address", errors=unknown)
-    again = Form(visit, name="again", errors=NEW_LINK_ERRORS | unknown)
+    form = Form(visit, LinkSecret("token", errors=stale), button="Confirm my address")
+    again = Form(visit, name="again", errors=NEW_LINK_ERRORS)
     status_page = f"/registrations/{quote(reference, safe='')}"
     if await form.send(RegistrationEmailVerified, registration_id=reference):
         next_step = "" if visit.visitor else " Sign in to see what comes next."
         return visit.redirect(status_page, f"Your address is confirmed.{next_step}")
+    if again.is_posted and not await _is_registered(visit, reference):
+        again.fail("We do not know this link. Copy the whole link from the e-mail.")
     if await again.send(RegistrationVerificationRequested, registration_id=reference):
         return visit.redirect("/register/sent")
     if (refusal := form.refusal or again.refusal) and refusal.code in ("already_verified", "not_pending"):
         return visit.redirect(status_page, wording.refusal(refusal))
     return visit.render("registration/verify.html", "Confirm your e-mail address", form=form)
+
+
+async def _is_registered(visit: Visit, reference: str) -> bool:
+    """Try a wrong secret, which changes nothing. A request for a made-up id would wait, and then alarm the operators."""
+    try:
+        await visit.send(RegistrationEmailVerified, registration_id=reference, token="none")  # noqa: S106
+    except Refused as refused:
+        return (refused.answer.code, refused.answer.field) != ("link_unknown", "registration_id")
+    return True
 
 
 @page("/identity-form", "anyone")

@@ -75,7 +75,10 @@ class Addresses(Text):
         return posted.get(self.name).replace(",", " ").replace(";", " ").split() or None
 
 
-_NO_SUPERVISOR: Final = "Check the address. Each supervisor needs an active prescriber’s account with it."
+_NO_SUPERVISOR: Final = (
+    "No active prescriber’s account has this address. Check it. If your supervisor has only just registered, wait until "
+    "the program has approved that account."
+)
 SUPERVISORS: Final = Addresses(
     "supervisors",
     "Supervisor’s e-mail address",

@@ -8,6 +8,7 @@ from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
 from messages.list import PostedAlert
+from messages.lists.accounts import ListedAccount
 from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
 from workers.history_page.wording import readable
 from workers.portal.fields import Choice, Text
@@ -88,11 +89,14 @@ async def withdraw_alert(visit: Visit) -> Response:
     """Withdraw an alert, after asking."""
     form = Form(visit, button="Withdraw the alert", is_dangerous=True)
     if await form.send(PatientAlertWithdrawn, alert_id=visit.path["id"], acting=_acting(visit, "author")):
-        return visit.redirect("/alerts/posted", "The alert is withdrawn. It no longer appears in reports.")
+        return visit.redirect("/alerts/posted", "The alert is withdrawn. Administrators see it as withdrawn.")
     name = "posted_alerts" if "administer" in visit.user.rights else "own_alerts"
     alert = await visit.read_one(name, PostedAlert, visit.path["id"], acting=_acting(visit, "reader"))
+    is_staff = "administer" in visit.user.rights
+    author = await visit.read_one("accounts", ListedAccount, alert.author, acting="administrator") if is_staff else None
     return visit.render(
-        "reviews/withdraw.html", "Withdraw this alert?", form=form, alert=alert, concerns=_CONCERNS, readable=readable,
+        "reviews/withdraw.html", "Alert about a patient" if is_staff else "Withdraw this alert?", author=author,
+        form=form, alert=alert, concerns=_CONCERNS, readable=readable,
         back=("Back to the alerts", "/alerts/posted"),
     )  # fmt: skip
 

@@ -105,7 +105,7 @@ def _asked(request: ListedRequest) -> dict[str, Any]:
     return values | {"on_behalf_of": request.on_behalf_of or None, "case_number": request.case_number or None}
 
 
-@page("/activity", "reviews", "administer")
+@page("/activity", "search", "administer")
 async def activity(visit: Visit) -> Response:
     """List the fills under the user's own numbers. An administrator names a prescriber or a pharmacy."""
     is_own = visit.user.history != "administrator"

@@ -41,7 +41,7 @@ async def sign_in(visit: Visit) -> Response:
         errors={
             "wrong": "The e-mail address or the password is wrong.",
             "expired": "Your password has expired. Choose “Reset your password” below.",
-            "not_active": "Your account is suspended. Our e-mail says why, and what you can do.",
+            "not_active": "Your account is suspended or closed. Our e-mail says why, and what you can do.",
         },
     )
     if not form.is_posted and visit.visitor is not None and visit.visitor.holder == "account":
@@ -53,7 +53,12 @@ async def sign_in(visit: Visit) -> Response:
         visit.begin_session()
         return visit.redirect(visit.with_next("/sign-in/code"))
     explain_lock(visit, form)
-    return visit.render("sessions/sign_in.html", "Sign in", form=form)
+    return visit.render("sessions/sign_in.html", "Sign in", form=form, enter=_enter(visit))
+
+
+def _enter(visit: Visit) -> str:
+    """Return where to ask for a one-time link. Only pages that such a link opens may follow it."""
+    return visit.with_next("/enter") if visit.next_page.startswith(("/tickets", "/reports")) else "/enter"
 
 
 @page("/sign-in/code", "anyone")
@@ -119,7 +124,7 @@ async def ask_for_link(visit: Visit) -> Response:
             f"If {form.values['address']} has a ticket or reports for a pharmacy, we have sent a link to it.",
             "The link works once, and only for a short time. If no e-mail comes, look in your spam folder.",
         ]
-        return visit.render("message.html", "Check your e-mail", paragraphs=paragraphs)
+        return visit.remember_next_page(visit.render("message.html", "Check your e-mail", paragraphs=paragraphs))
     lead = "The link opens your tickets. If you have no account, it also lets you report for your pharmacy."
     return visit.render("form.html", "Get a one-time link", form=form, lead=lead, back=("Sign in", "/sign-in"))
 
@@ -131,7 +136,7 @@ async def open_link(visit: Visit) -> Response:
     if answer := await form.send(SessionLinkOpened, link_id=visit.path["id"], session=visit.new_session):
         visit.begin_session()
         advice = "To work as an administrator, sign out and create an account with the role Admin."
-        return visit.redirect("/", advice if result_of(answer, SignedIn).needs_admin_account else "")
+        return visit.redirect(visit.remembered_page, advice if result_of(answer, SignedIn).needs_admin_account else "")
     if form.refusal is not None and form.refusal.code == "link_not_valid":
         return link_is_over(visit, "/enter")
     return visit.render("form.html", "Continue without a password", form=form, lead="Your link works once.")

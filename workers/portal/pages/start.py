@@ -1,11 +1,13 @@
-"""The start page, and the address with which the script keeps a session alive."""
+"""The start page, the address with which the script keeps a session alive, and the one for monitors."""
 
 from __future__ import annotations
 
 from starlette.responses import JSONResponse, Response
 
+from messages.session import SessionChecked
 from workers.portal.navigation import home_of
 from workers.portal.routing import page
+from workers.portal.sending import Refused
 from workers.portal.visit import Visit
 
 
@@ -19,3 +21,14 @@ async def start(visit: Visit) -> Response:
 async def stay_signed_in(visit: Visit) -> Response:
     """Say how long the session lasts now. The request itself has counted as activity."""
     return JSONResponse(visit.visitor.seconds_left if visit.visitor else 0)
+
+
+@page("/health", "anyone")
+async def health(visit: Visit) -> Response:
+    """Answer 200 if the workers answer through RabbitMQ, and otherwise 503. The question stores nothing."""
+    try:
+        await visit.send(SessionChecked, session=visit.session)
+    except Refused as refused:
+        if refused.answer.code != "session_over":
+            return JSONResponse({"status": "failing"}, 503)
+    return JSONResponse({"status": "ok"})

@@ -17,6 +17,13 @@ for (const button of document.querySelectorAll("[data-print]")) {
   button.addEventListener("click", () => print());
 }
 
+// On a phone, a long menu is folded.
+const menu = document.querySelector(".menu > button");
+if (menu) {
+  menu.hidden = false;
+  menu.addEventListener("click", () => menu.setAttribute("aria-expanded", menu.getAttribute("aria-expanded") === "false"));
+}
+
 const warning = document.getElementById("time-out");
 if (warning) {
   const WARNING_MS = 120_000;
@@ -35,5 +42,14 @@ if (warning) {
       warning.showModal();
     }
   }, 1000);
-  warning.addEventListener("close", async () => lastsFor(await (await fetch("/stay")).json()));
+  const stay = async () => lastsFor(await (await fetch("/stay")).json());
+  warning.addEventListener("close", stay);
+  // Typing is activity, so a long text does not outlast the session.
+  let toldAt = Date.now();
+  document.addEventListener("input", () => {
+    if (Date.now() > toldAt + 60_000) {
+      toldAt = Date.now();
+      stay();
+    }
+  });
 }

@@ -98,12 +98,12 @@ def test_the_top_answers_the_first_questions() -> None:
     )
     shown = report_summary(report(fill(1, 5, **ALPRAZOLAM), fill(2, 22, **OXYCODONE), indicators=(danger,)))
     assert shown.splitlines()[:7] == [
-        "Robin Example, born 31 Jan 1980",
+        "Robin Example, born Jan 31, 1980",
         "46 years, male, 12 Elm St, Hartford, CT 06103",
         "",
-        "Active today    Oxycodone 10 mg, 45 MME a day, until 14 December",
-        "                Alprazolam 0.5 mg, until 31 December",
-        "■ Now           Opioid with benzodiazepine since 2 December",
+        "Active today    Oxycodone 10 mg, 45 MME a day, until December 14",
+        "                Alprazolam 0.5 mg, until December 31",
+        "■ Warning now   Opioid with benzodiazepine since December 2",
         "                Oxycodone 10 mg (fill 2, Ada Sample) and alprazolam 0.5 mg (fill 1, Ben Reed, 860-555-0107)",
     ]
 
@@ -112,8 +112,8 @@ def test_an_early_refill_makes_the_supply_longer() -> None:
     """It is no second dose, and the table says from when it is used."""
     early = fill(1, 2, **OXYCODONE, starts_on=TODAY + timedelta(days=1), ends_on=TODAY + timedelta(days=30))
     both = report(early, fill(2, 29, **OXYCODONE))
-    assert "Active today    Oxycodone 10 mg, 45 MME a day, until 6 January 2027\n" in report_summary(both)
-    assert "From 8\u00a0December" in report_page(both)
+    assert "Active today    Oxycodone 10 mg, 45 MME a day, until January 6, 2027\n" in report_summary(both)
+    assert "From December\u00a08" in report_page(both)
 
 
 def test_rule_93_an_unknown_strength_is_named() -> None:
@@ -123,7 +123,7 @@ def test_rule_93_an_unknown_strength_is_named() -> None:
         prescriptions=1, fills=1, prescribers=1, pharmacies=1, private_pay=0, active_mme=0, mme_is_complete=False
     )
     one = report(fill(1, 5, **unknown), summary=summary)
-    assert "Oxycodone 10 mg, MME unknown, until 31 December" in report_summary(one)
+    assert "Oxycodone 10 mg, MME unknown, until December 31" in report_summary(one)
     assert "<b>incomplete</b>" in report_page(one)
 
 
@@ -135,12 +135,12 @@ def test_rule_93_what_was_not_assessed_comes_first_and_nothing_is_ruled_out():
     assert report_summary(made).splitlines()[3:] == [
         "▲ Not assessed  One drug is not known.",
         "                Drug 99912345678 (fill 1, Elm Street Pharmacy)",
-        "Active today    Oxycodone 10 mg, 45 MME a day, until 31 December",
-        "                Drug 99912345678, not assessed, until 31 December",
+        "Active today    Oxycodone 10 mg, 45 MME a day, until December 31",
+        "                Drug 99912345678, not assessed, until December 31",
         "                In all at least 45 MME a day",
         "▲ Cannot tell   A peak of at least 45 MME a day (threshold 90). "
         "An opioid with a benzodiazepine cannot be ruled out.",
-        "Not reached     At most 2 prescribers and 1 pharmacy within 90 days (threshold 5 and 5).",
+        "Not reached     At most 2 prescribers and 1 pharmacy within 90 days (threshold 5 prescribers and 5 pharmacies).",
     ]
     assert 'class="good"' not in report_page(made)
 
@@ -160,7 +160,7 @@ def test_a_report_of_the_first_release_gives_no_all_clear():
 def test_a_past_period_says_nothing_about_today():
     past = report(fill(1, 200, **OXYCODONE), period=Period(from_on=date(2026, 1, 1), to_on=date(2026, 6, 30)))
     shown = report_summary(past)
-    assert "▲ Today         Not in this report. It shows 1 Jan 2026 to 30 Jun 2026." in shown
+    assert "▲ Today         Not in this report. It shows Jan 1, 2026 to Jun 30, 2026." in shown
     assert "Not reached     In the fills of this report: At most 45 MME" in shown
     assert "today" not in report_page(past).partition("</style>")[2]
 
@@ -173,7 +173,7 @@ def test_an_opioid_with_a_sleep_aid_is_not_green():
 def test_a_falling_dose_keeps_its_peak():
     high = Indicator(rule="daily_mme", day=date(2026, 11, 1), last_day=TODAY, value=95, threshold=90, fills=(1,))
     made = report(fill(1, 5, **OXYCODONE), indicators=(high,), assessments=assessed(240, "reached"))
-    assert "95 MME a day, threshold of 90 reached since 1 November, with a peak of 240" in report_summary(made)
+    assert "95 MME a day, threshold of 90 reached since November 1, with a peak of 240" in report_summary(made)
 
 
 def test_buprenorphine_is_an_opioid_in_milligrams():
@@ -185,8 +185,8 @@ def test_buprenorphine_is_an_opioid_in_milligrams():
 
 def test_fills_of_one_drug_at_once_are_added_up_and_named():
     shown = report_summary(report(fill(1, 2, **OXYCODONE, days_early=27), fill(2, 5, **OXYCODONE)))
-    assert "Oxycodone 10 mg, 2 fills at once, 90 MME a day, until 3 January 2027" in shown
-    assert "Fill 1 of 5 December, 27 days early, Ada Sample, Elm Street Pharmacy, until 3 January 2027" in shown
+    assert "Oxycodone 10 mg, 2 fills at once, 90 MME a day, until January 3, 2027" in shown
+    assert "Fill 1 of December 5, 27 days early, Ada Sample, Elm Street Pharmacy, until January 3, 2027" in shown
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,7 @@ def test_fills_of_one_drug_at_once_are_added_up_and_named():
         ({"form": "solution", "route": "injection"}, "Oxycodone 10 mg solution (injection)"),
         ({"is_compound": True}, "Oxycodone 10 mg compound"),
         ({"is_sedative": True}, ", sedative, until"),
-        ({"sold_on": TODAY, "starts_on": TODAY}, ">Sold 7 December<"),
+        ({"sold_on": TODAY, "starts_on": TODAY}, ">Sold December 7<"),
         ({"filled_on": date(2025, 12, 1)}, "filled before the period"),
     ],
 )
@@ -209,7 +209,7 @@ def test_an_animal_is_not_shown_as_its_owner():
     rex = changed(made, patient=changed(made.patient, animal_name="REX", middle_name="ANN"))
     assert report_summary(rex).splitlines()[:2] == [
         "Rex, an animal",
-        "Owner: Robin Ann Example, reported birth date 31 Jan 1980, 12 Elm St, Hartford, CT 06103",
+        "Owner: Robin Ann Example, reported birth date Jan 31, 1980, 12 Elm St, Hartford, CT 06103",
     ]
 
 
@@ -222,14 +222,14 @@ def test_an_animal_without_fills_says_nothing_about_its_owner():
 
 def test_a_time_that_begins_with_the_period_may_be_longer():
     high = Indicator(rule="daily_mme", day=report().period.from_on, last_day=TODAY, value=95, threshold=90, fills=(1,))
-    assert "since 8 December 2025 or earlier" in report_summary(report(fill(1, 5, **OXYCODONE), indicators=(high,)))
+    assert "since December 8, 2025 or earlier" in report_summary(report(fill(1, 5, **OXYCODONE), indicators=(high,)))
 
 
 def test_rule_85_similar_persons_are_named_also_beside_a_report_without_fills():
     made = report(fill(1, 60, **OXYCODONE))
     with_fills = report_summary(changed(made, patient=changed(made.patient, similar=(Similar(**BILL),))))
     for shown in (with_fills, report_summary(report(), [ListedPerson(**BILL)])):
-        assert "Bill Example, born 31 Jan 1980, sex unknown, Avon. If so, choose person 1 to add those fills." in shown
+        assert "Bill Example, born Jan 31, 1980, sex unknown, Avon. If so, choose person 1 to add those fills." in shown
         assert ("Nothing in this report." in shown, "●" in shown) == (True, False)
 
 
@@ -243,7 +243,7 @@ def test_rule_98_readers_without_indicators_see_no_amounts() -> None:
 
 def test_a_patient_without_fills_has_a_page() -> None:
     """It names the days that were searched."""
-    assert "Nothing. No fills from 8 Dec 2025 to 7 Dec 2026." in report_summary(report())
+    assert "Nothing. No fills from Dec 8, 2025 to Dec 7, 2026." in report_summary(report())
     assert "Timeline" not in report_page(report())
 
 
@@ -277,5 +277,5 @@ def test_phones_and_days_are_written_for_people() -> None:
         "860-555-0107", "860-555-0107", "+49 30 1234",
     ]  # fmt: skip
     days = date(2026, 5, 8), date(2026, 5, 17), date(2025, 9, 28)
-    assert span(days[0], days[1], TODAY) == "8–17\u00a0May"
-    assert span(days[2], days[0], TODAY) == "28\u00a0September\u00a02025 – 8\u00a0May"
+    assert span(days[0], days[1], TODAY) == "May\u00a08–17"
+    assert span(days[2], days[0], TODAY) == "September\u00a028,\u00a02025 – May\u00a08"

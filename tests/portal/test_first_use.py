@@ -1,0 +1,165 @@
+"""What a new applicant, administrator or prescriber must be told without asking anybody."""
+
+import re
+from datetime import date, timedelta
+
+import pytest
+from starlette.datastructures import ImmutableMultiDict
+
+from messages.account import AccountProfileChanged, AccountRevoked
+from messages.conduct import ConductReported
+from messages.history import HistoryRequested
+from messages.review import ReviewCaseOpened
+from messages.ticket import TicketOpened
+from tests.portal.in_process import portal_in
+from tests.portal.patients import BORN_ON, asking, fills
+from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
+from workers.portal.fields import Date
+from workers.portal.posted import Posted
+
+
+async def ticket(portal, category, email="pat@example.org"):
+    answer = await portal.does(
+        TicketOpened, ticket_id=category, requester_name="Pat Asker", requester_email=email, category=category,
+        subject="No <b>access", description="Please help.",
+    )  # fmt: skip
+    return answer.result["number"]
+
+
+async def page_of(portal, person, path):
+    return await (await portal.browser(person)).open(path)
+
+
+async def test_whoever_may_administer_gets_the_e_mails_once_and_nobody_else(tmp_path):
+    async with portal_in(tmp_path, administrators=[ADMINISTRATOR, "Named@example.org", "gone@example.org"]) as portal:
+        unnamed, named, gone = [
+            await portal.person(ADMIN, email=f"{one}@example.org") for one in ("a", "named", "gone")
+        ]
+        await portal.does(AccountRevoked, account_id=gone.id, administrator=ADMINISTRATOR, ground="other")
+        for category in ("high", "critical"):
+            await ticket(portal, category)
+        await portal.does(ConductReported, case_id="c", what="suspected_misuse", text="Seen.")
+        portal.clock.later(days=7)
+        portal.clock.later(hours=20 - portal.clock().hour)
+        await portal.catch_up()
+
+        def got(person, notice):
+            rows = "SELECT count(*) FROM outbox WHERE lower(recipient) = ? AND name = ?"
+            return portal.counted.rows(rows, person.email, notice)[0][0]
+
+        for notice in ("ticket.opened_administrators", "ticket.critical", "conduct.reported", "administrators.digest"):
+            assert [got(one, notice) for one in (unnamed, named, gone)] == [1, 1, 0], notice
+        assert got(unnamed, "ticket.target_missed") and not got(gone, "ticket.target_missed")
+
+
+async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
+    doctor, admin, applicant = await portal.person(), await portal.person(ADMIN), await portal.applicant(ADMIN)
+    await fills(portal, doctor, "Maria", "Quill", (5, 2))
+    number = await ticket(portal, "medium")
+    await portal.does(AccountProfileChanged, account_id=doctor.id, employment="on_leave", job="Chief")
+    await portal.catch_up()
+    own = await page_of(portal, doctor, "/search")
+    await own.press("Search", asking("Maria", "Quill"))
+    assert "Other prescribers and pharmacists will not" in (await own.follow("Post an alert")).text
+    await own.press("Post the alert", {"Concern": "Misuse", "What did": "Lost three times."})
+
+    staff = await page_of(portal, admin, "/admin/today")
+    for row in (f"No <b>access ({number})", f"{doctor.name}: new job; is on leave", f"Alert: by {doctor.name}"):
+        assert row in staff.text
+    assert re.search(f"Talk to these prescribers. {doctor.name}: ", staff.text)
+    assert not re.search("[0-9a-f]{32}", staff.text)
+    await staff.open(re.search(r'href="(/alerts/posted/\w+)"', staff.response.text)[1])
+    assert "Lost three times." in staff.text and f"Posted by {doctor.name}" in staff.text
+    assert "is on leave" in (await staff.follow(doctor.name)).text
+
+    portal.clock.later(hours=44 - portal.clock().hour)
+    await portal.catch_up()
+    mails = [*await portal.mails(admin.email), *await portal.mails(applicant.email)]
+    words = re.sub(r"https://\S+", "", " ".join(mail.text for mail in mails))
+    assert f"Registration {applicant.id[:8]}, Admin" in words and f"Prescriber {doctor.form['dea_number']}" in words
+    assert not re.search("[0-9a-f]{32}", words)
+
+
+async def test_the_administrator_reads_what_the_e_mail_will_say(portal):
+    doctor = await portal.person()
+    staff = await page_of(portal, await portal.person(ADMIN), f"/admin/accounts/{doctor.id}/deactivate")
+    promised = re.search("Is no longer eligible The e-mail says: “(.*?)”", staff.text)[1]
+    await staff.press("Deactivate account", {"Reason": "Is no longer eligible"})
+    assert promised in (await portal.mail(doctor.email, "account.deactivated")).text
+
+
+@pytest.mark.parametrize("address", ["no address", "taken@example.org"])
+async def test_a_registration_shows_all_its_errors_at_once(portal, address):
+    pending = await portal.applicant(email="taken@example.org")
+    browser = await page_of(portal, None, "/register")
+    await browser.press("Continue", {"Your role": DELEGATE})
+    answers = {"E-mail address": address, "Last name": "Helper", "Phone number": "12", "Supervisor’s": pending.email}
+    await browser.press("Continue", answers | {"License number": "L-1", "Employer’s name": "Elm"})
+    labels = ("E-mail address", "First name", "Date of birth", "Phone number", "Supervisor’s e-mail address")
+    assert [label in error for label, error in zip(labels, browser.errors, strict=True)] == [True] * 5
+    assert "wait until" in browser.error_at("Supervisor’s e-mail address")
+
+
+async def test_made_up_links_leave_nothing_waiting(portal):
+    browser, link = await portal.browser(), {"Link from the e-mail": "x" * 43}
+    new = {"New password": "Autumn-leaves-7!", "Confirm new password": "Autumn-leaves-7!"}
+    for page, button, answers in (
+        ("reset", "Set the password", link | new), ("confirm-address", "Confirm this address", link),
+        ("enter", "Continue", link), ("verify", "Confirm my address", link),
+    ):  # fmt: skip
+        await browser.open(f"/{page}/{'0' * 24}")
+        assert (await browser.press(button, answers)).status in (410, 422), page
+    assert "do not know this link" in (await browser.press("Send me a new link")).errors[0]
+    assert portal.counted.rows("SELECT count(*) FROM deferred") == [(0,)]
+
+
+async def test_an_approval_cannot_widen_the_period(portal):
+    officer = await portal.person(OFFICER)
+    await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
+    patient = {"first_name": "Alex", "last_name": "Example", "date_of_birth": BORN_ON}
+    await portal.does(HistoryRequested, request_id="R-1", requester=officer.id, case_number="26-1", patient=patient)
+    staff = await page_of(portal, await portal.person(ADMIN), "/admin/requests/R-1")
+    await staff.press("Save decision", {"Your decision": "Approve", "First day": date(2016, 1, 1)})
+    assert "within the request" in staff.error_at("First day")
+    assert "You approved" in (await staff.press("Save decision", {"First day": portal.today - timedelta(days=9)})).text
+
+
+@pytest.mark.parametrize(("role", "has_reviews"), [("Dentist", True), ("Pharmacist", False), ("Veterinarian", False)])
+async def test_only_those_who_can_have_reviews_are_offered_them(portal, role, has_reviews):
+    browser = await page_of(portal, await portal.person(role), "/activity")
+    assert (browser.status, 'href="/reviews"' in browser.response.text) == (200, has_reviews)
+
+
+async def test_a_report_says_when_it_is_not_about_the_name_that_was_typed(portal):
+    doctor = await portal.person()
+    await fills(portal, doctor, "Maria", "Quill")
+    await portal.catch_up()
+    for names, is_told in ((("Quill", "Maria"), True), (("maria", "Quill"), False)):
+        browser = await page_of(portal, doctor, "/search")
+        await browser.press("Search", asking(*names))
+        assert "morphine milligram equivalents" in browser.text
+        assert ("You searched for" in browser.text) == is_told
+
+
+@pytest.mark.parametrize("month", ["4", "April", "apr."])
+def test_a_month_may_be_a_name(month):
+    typed = ImmutableMultiDict({"born-month": month, "born-day": "28", "born-year": "1986"})
+    assert Date("born").read(Posted(typed)) == date(1986, 4, 28)
+
+
+async def test_a_one_time_link_leads_to_the_page_that_was_wanted(portal):
+    number = await ticket(portal, "low")
+    browser = await page_of(portal, None, f"/tickets/{number}")
+    await browser.follow("Get a one-time link")
+    await browser.press("Send the link", {"E-mail address": "pat@example.org"})
+    link = await portal.link("pat@example.org", "entry_link")
+    await browser.open(link)
+    assert (await browser.press("Continue", {"Link from the e-mail": link})).path == f"/tickets/{number}"
+
+
+async def test_the_health_page_asks_the_workers_and_stores_nothing(portal):
+    browser = await portal.browser()
+    assert (await browser.client.get("/health")).json() == {"status": "ok"}
+    assert portal.counted.rows("SELECT count(*) FROM inbox") == [(0,)]
+    portal.broker.is_away = True
+    assert (await browser.open("/health")).status == 503
