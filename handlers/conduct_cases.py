@@ -8,7 +8,7 @@ from typing import Final
 
 from handlers.context import Context
 from handlers.dates import moment_text
-from handlers.rights.staff import administrators_to_tell
+from handlers.staff import administrators_to_tell
 from messages.conduct import What
 from store.help_desk import conduct
 from store.help_desk.conduct import Case, Report

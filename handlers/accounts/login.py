@@ -30,7 +30,7 @@ from messages.account import (
     AccountTermsPublished,
 )
 from messages.session import LoginResult, SessionCodeEntered
-from store.accounts import accounts, applicants, factors, logins, sessions, terms
+from store.accounts import accounts, addresses, applicants, factors, logins, sessions, terms
 from store.accounts.accounts import Account
 from store.accounts.sessions import Session
 from store.contract import Conflict, Transaction
@@ -51,8 +51,13 @@ class Proof:
 async def _find(tx: Transaction, message: AccountLoginAttempted) -> Account | Registration | None:
     """Return who has the address. A portal that sends no session may take any accepted login for an approved user's."""
     account = await accounts.by_address(tx, message.address)
-    applicant = await applicants.by_address(tx, message.address) if message.session is not None else None
-    return account or applicant
+    if message.session is None:
+        return account
+    applicant = await applicants.by_address(tx, message.address)
+    closed = await accounts.get(
+        tx, await addresses.last_closed(tx, message.address)
+    )  # its owner is told that it is closed
+    return account or applicant or closed
 
 
 async def read_address(tx: Transaction, message: AccountLoginAttempted) -> AddressState:
@@ -110,7 +115,8 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, Proof]) -> Done:
         await check_unused(context, message.session)
     await check_not_locked(context, message.address)
     if owner is None or not password.is_right:
-        raise await count_failure(context, message.address, owner if isinstance(owner, Account) else None, _WRONG)
+        told = owner if isinstance(owner, Account) and owner.state in ("active", "suspended") else None
+        raise await count_failure(context, message.address, told, _WRONG)
     if isinstance(owner, Account):
         return await _admit(context, owner, context.prepared.code, message.session)
     assert message.session is not None

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from handlers.accounts.access import has_full_access
 from handlers.context import Context
-from handlers.rights.staff import is_administrator
 from handlers.rights.users import is_barred
 from handlers.roles import Role
+from handlers.staff import is_administrator
 from messages.message import normalise_address
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms

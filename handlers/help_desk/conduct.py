@@ -11,7 +11,7 @@ from handlers.context import HandlerContext
 from handlers.help_desk.states import NEXT_OF_CASE
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.staff import administrators_to_tell
+from handlers.staff import administrators_to_tell
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from store.accounts import addresses
 from store.help_desk import conduct

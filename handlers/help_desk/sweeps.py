@@ -8,7 +8,7 @@ from handlers.context import Context
 from handlers.dates import moment_text
 from handlers.help_desk.conduct import raise_case
 from handlers.help_desk.states import category_name
-from handlers.rights.staff import administrators_to_tell, on_call_to_tell
+from handlers.staff import administrators_to_tell, on_call_to_tell
 from handlers.sweeps import every
 from store.help_desk.ticket_targets import TargetNotice, take_due_notices
 from store.messaging import dead_letters

@@ -15,7 +15,7 @@ from handlers.help_desk.states import category_name, next_state, reopen_until
 from handlers.help_desk.targets import promise
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.staff import administrators_to_tell, on_call_to_tell
+from handlers.staff import administrators_to_tell, on_call_to_tell
 from messages.message import normalise_address
 from messages.ticket import (
     TicketAnswered,

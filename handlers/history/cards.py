@@ -19,6 +19,8 @@ from messages.history_report import HistoryAnswer
 from store.history import cards
 from store.history.cards import Card
 
+_NO_ROSTER = "The program has not received any list of cards, so it cannot tell whether this one is valid."
+
 
 @handles(CardRosterReceived)
 async def roster_received(context: HandlerContext[CardRosterReceived]) -> Done:
@@ -38,6 +40,7 @@ async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonVal
         request_id=message.request_id,
         outcome="complete",
         card="valid" if is_valid else "not valid",
+        text=None if is_valid or await cards.has_any(context.tx) else _NO_ROSTER,
     )
     sealed = seal(told.model_dump_json(exclude_none=True), public_key(message.answer_key))
     return {"request_id": message.request_id, "sealed": sealed}

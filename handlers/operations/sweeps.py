@@ -11,7 +11,7 @@ from pydantic import JsonValue
 from handlers import needs
 from handlers.context import Context
 from handlers.digest import DigestContext, sections
-from handlers.rights.staff import administrators_to_tell
+from handlers.staff import administrators_to_tell
 from handlers.sweeps import ChoreSweep, daily, every
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs

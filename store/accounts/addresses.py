@@ -37,3 +37,9 @@ async def accounts_of(tx: Transaction, address: str) -> Sequence[KnownAccount]:
 async def of_role(tx: Transaction, role: str) -> Sequence[str]:
     """Return the addresses of the active accounts with this role, the oldest first."""
     return [row["email"] for row in await tx.rows("addresses.of_role", role=role)]
+
+
+async def last_closed(tx: Transaction, address: str) -> str:
+    """Return the id of the newest closed account with this address, or an empty one."""
+    row = await tx.row("addresses.last_closed", email_key=normalise_address(address))
+    return "" if row is None else row["account_id"]

@@ -25,3 +25,8 @@ async def put_all(tx: Transaction, cards: Iterable[tuple[Card, date]], *, as_of:
 async def is_valid(tx: Transaction, card: Card, *, today: date) -> bool:
     """Tell whether the card belongs to this holder and is valid today."""
     return await tx.row("cards.valid", card=card.card, holder=card.holder, today=today.isoformat()) is not None
+
+
+async def has_any(tx: Transaction) -> bool:
+    """Tell whether any card was ever loaded."""
+    return await tx.row("cards.any") is not None

@@ -9,3 +9,6 @@ ORDER BY no DESC
 -- name: of_role
 -- Rule 10: The addresses of a role's active accounts.
 SELECT email FROM accounts WHERE role = :role AND state = 'active' ORDER BY no
+
+-- name: last_closed
+SELECT account_id FROM accounts WHERE email_key = :email_key AND state IN ('revoked', 'deactivated') ORDER BY no DESC LIMIT 1

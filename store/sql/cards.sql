@@ -7,3 +7,6 @@ WHERE cards.as_of <= excluded.as_of
 -- name: valid
 -- Rule 101: Whether a card of this holder is valid today.
 SELECT card FROM cards WHERE card = :card AND holder = :holder AND valid_until >= :today
+
+-- name: any
+SELECT card FROM cards WHERE card > '' ORDER BY card LIMIT 1

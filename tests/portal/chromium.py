@@ -6,6 +6,7 @@ import base64
 import os
 import re
 from datetime import date
+from functools import cache
 from pathlib import Path
 
 from axe_playwright_python.async_playwright import Axe
@@ -21,7 +22,13 @@ _WATCH_FOCUS = """selector => {
     all[0].seen = true;
     return all.length;
 }"""
+_RUN_AXE = "axe.run({resultTypes: ['violations']}).then(results => results.violations)"  # the rest is slow to send back
 _pictures = []
+
+
+@cache
+def _axe_script():
+    return Axe().axe_script
 
 
 def _begins(text):
@@ -61,12 +68,13 @@ async def press(page, name):
 
 async def check(page):
     """Check the page: axe finds nothing, wide and light or at 320 px and dark. Nothing overflows. Tab shows every control."""
+    await page.evaluate(_axe_script())
     for size, scheme in ((NARROW, "dark"), (WIDE, "light")):
         await page.set_viewport_size(size)
         await page.emulate_media(color_scheme=scheme)
         if "PORTAL_SHEET" in os.environ:
             _pictures.append(base64.b64encode(await page.screenshot(full_page=True)).decode())
-        found = (await Axe().run(page)).response["violations"]
+        found = await page.evaluate(_RUN_AXE)
         assert [(one["id"], [node["html"] for node in one["nodes"]]) for one in found] == [], (page.url, scheme)
         assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"
     for _ in range(await page.evaluate(_WATCH_FOCUS, _CONTROLS) - 1):

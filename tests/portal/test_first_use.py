@@ -6,11 +6,12 @@ from datetime import date, timedelta
 import pytest
 from starlette.datastructures import ImmutableMultiDict
 
-from messages.account import AccountProfileChanged, AccountRevoked
+from messages.account import AccountDeactivated, AccountProfileChanged, AccountRevoked
 from messages.conduct import ConductReported
 from messages.history import HistoryRequested
 from messages.review import ReviewCaseOpened
 from messages.ticket import TicketOpened
+from tests.helpers.records import OPIOID, know_drugs
 from tests.portal.in_process import portal_in
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
@@ -44,7 +45,7 @@ async def test_whoever_may_administer_gets_the_e_mails_once_and_nobody_else(tmp_
         await portal.catch_up()
 
         def got(person, notice):
-            rows = "SELECT count(*) FROM outbox WHERE lower(recipient) = ? AND name = ?"
+            rows = "SELECT count(*) FROM outbox WHERE lower(destination) = ? AND name = ?"
             return portal.counted.rows(rows, person.email, notice)[0][0]
 
         for notice in ("ticket.opened_administrators", "ticket.critical", "conduct.reported", "administrators.digest"):
@@ -54,7 +55,8 @@ async def test_whoever_may_administer_gets_the_e_mails_once_and_nobody_else(tmp_
 
 async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     doctor, admin, applicant = await portal.person(), await portal.person(ADMIN), await portal.applicant(ADMIN)
-    await fills(portal, doctor, "Maria", "Quill", (5, 2))
+    await know_drugs(portal.store)
+    await fills(portal, doctor, "Maria", "Quill", (5, 2), product_id=OPIOID)
     number = await ticket(portal, "medium")
     await portal.does(AccountProfileChanged, account_id=doctor.id, employment="on_leave", job="Chief")
     await portal.catch_up()
@@ -163,3 +165,25 @@ async def test_the_health_page_asks_the_workers_and_stores_nothing(portal):
     assert portal.counted.rows("SELECT count(*) FROM inbox") == [(0,)]
     portal.broker.is_away = True
     assert (await browser.open("/health")).status == 503
+
+
+async def test_only_who_proves_the_password_learns_that_the_account_is_closed(portal):
+    doctor = await portal.person()
+    await portal.does(AccountDeactivated, account_id=doctor.id, administrator=ADMINISTRATOR, ground="other")
+    browser, said = await page_of(portal, None, "/sign-in"), []
+    for address, password in (
+        (doctor.email, "Wrong-2026!"),
+        ("x@example.org", "Wrong-2026!"),
+        (doctor.email, doctor.password),
+    ):
+        said += (await browser.press("Sign in", {"E-mail address": address, "Password": password})).errors
+    assert said[0] == said[1] and "suspended or closed" in said[2]
+    again = await portal.applicant(email=doctor.email)
+    await browser.press("Sign in", {"Password": again.password})
+    assert browser.path == f"/registrations/{again.id}"
+
+
+async def test_without_a_list_of_cards_no_card_is_called_invalid(portal):
+    registry = await page_of(portal, await portal.person("Medical Marijuana Registry"), "/cards")
+    await registry.press("Check card", {"Card number": "MMP-1", "Cardholder": BORN_ON})
+    assert "cannot be checked" in registry.text and "No valid card" not in registry.text

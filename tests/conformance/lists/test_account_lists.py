@@ -82,7 +82,7 @@ async def test_users_see_only_their_own_account_and_administrators_learn_of_a_ch
     today = {one.title: one for one in (await read(office, "today", **STAFF)).items}
     assert [(one.reference, one.name, one.text) for one in today["Changes that users reported"].rows] == [
         ("BO", "Sam O’Brien", "new job, phone"),
-        ("KIM", "Sam Miller", "new employment"),
+        ("KIM", "Sam Miller", "has retired"),
     ]
     assert today["Accounts that may no longer qualify"].page == "admin_account"
     assert today["Registrations overdue for a decision"].rows[0].name == "Sam Sample JO"

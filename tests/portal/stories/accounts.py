@@ -2,7 +2,7 @@
 
 from playwright.async_api import expect
 
-from tests.portal.chromium import check, fill, press
+from tests.portal.chromium import NARROW, check, fill, press
 from tests.portal.people import ADMIN
 
 
@@ -25,6 +25,9 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     await staff.goto("/")
     await expect(staff.get_by_text(f"{doctor.name}: new job")).to_be_visible()
     await check(staff)
+    await staff.set_viewport_size(NARROW)
+    await expect(staff.get_by_role("link", name="Terms")).to_be_hidden()
+    await staff.get_by_role("button", name="Menu").click()
     await press(staff, "Terms")
     await check(staff)
     await press(staff, "Accounts")

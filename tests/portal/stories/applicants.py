@@ -5,8 +5,9 @@ from datetime import date
 
 from playwright.async_api import expect
 
+from messages.approval import ApprovalSupervisorDecided
 from tests.portal.chromium import check, fill, press
-from tests.portal.people import ADMIN, PASSWORD, made_up
+from tests.portal.people import ADMIN, DELEGATE, PASSWORD, made_up
 
 FORM, PHOTO = ("form.pdf", b"%PDF-1.7 a signed form"), ("id.png", b"\x89PNG\r\n\x1a\n a photo")
 
@@ -119,3 +120,16 @@ async def test_an_administrator_asks_for_corrections_and_approves(site):
     await page.get_by_label("I have verified").check()
     await press(page, "Approve")
     assert "Elm Dental" in (await site.mail(dana.email, "registration.approved")).text
+
+
+async def test_an_assistant_names_a_supervisor_corrects_the_form_and_withdraws(site):
+    doctor = await site.person()
+    assistant = await site.applicant(DELEGATE, supervisor=doctor)
+    await site.does(ApprovalSupervisorDecided, registration_id=assistant.id, supervisor=doctor.email, decision="refuse")
+    page = await site.browser(assistant)
+    for step in ("supervisors", "details", "withdraw"):
+        await page.goto(f"/registrations/{assistant.id}/{step}")
+        assert page.url.endswith(step)
+        await check(page)
+    await press(page, "Withdraw my registration")
+    await expect(page.get_by_text("is withdrawn").first).to_be_visible()

@@ -22,5 +22,5 @@ async def check_card(visit: Visit) -> Response:
         button="Check card",
     )
     answer = await form.send(CardChecked, request_id=visit.new_id())
-    card = result_of(answer, HistoryAnswer).card if answer else None
-    return visit.render("enforcement/cards.html", "Check a medical marijuana card", form=form, card=card)
+    told = result_of(answer, HistoryAnswer) if answer else None
+    return visit.render("enforcement/cards.html", "Check a medical marijuana card", form=form, told=told)

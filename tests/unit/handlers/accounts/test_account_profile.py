@@ -33,14 +33,14 @@ async def _profile(bench: Bench) -> tuple[str, ...]:
 
 
 async def test_rule_22_a_report_changes_only_the_given_fields(bench: Bench) -> None:
-    """The history names the changed fields, without their values."""
+    """The history names the changed fields, and of the values only the state of employment."""
     await bench.open_account()
     first = AccountProfileChanged(account_id="REG-1", last_name="Lee", facility="Elm Clinic", employment="employed")
     assert await bench.send(first) == Done({"before_administrators": False})
     await bench.send(AccountProfileChanged(account_id="REG-1", job="Chief"))
     assert await _profile(bench) == ("Robin", "Lee", "Elm Clinic", "Chief", "employed")
     assert (await account(bench)).name == "Robin Lee"
-    assert await bench.count("account_history WHERE reason = 'employment, facility, last_name'") == 1
+    assert await bench.count("account_history WHERE reason = 'employment: is employed, facility, last_name'") == 1
     assert await listed(bench, ELIGIBILITY) == []
 
 
