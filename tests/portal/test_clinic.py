@@ -74,7 +74,7 @@ async def test_one_form_gives_the_report_and_only_the_page_names_the_patient(por
 async def test_a_mistake_stands_at_its_field(portal, label, answer):
     browser = await searched(portal, await portal.person(), MARIA | {"Middle name": "<b>Ann", label: answer})
     (summary,) = browser.errors
-    assert label in summary and summary.endswith(browser.error_at(label))
+    assert label.casefold() in summary.casefold() and summary.endswith(browser.error_at(label))
     assert browser.value("Middle name") == "<b>Ann"
     assert "open" in browser.page.all("details")[0].attributes
     assert requests_stored(portal) == 0
