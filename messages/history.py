@@ -45,6 +45,10 @@ Number = Annotated[int, Field(ge=1, le=999)]
 """The number of a person in a list."""
 
 
+OTHER_NAMES_MAX = 20
+"""Each name is a search of its own. Health records seldom have more than five."""
+
+
 class AnswerKey(Part):
     """Hold a public key of the type P-256 as a JSON Web Key. The answer is encrypted with it (rule 108).
 
@@ -78,6 +82,14 @@ class Criteria(Part):
     zip: OrBlank[Zip] = None
 
 
+class OtherName(Part):
+    """Give a further name of the same person, such as a maiden name. A match under it counts like one under the first."""
+
+    last_name: ShortLine
+    first_name: ShortLine
+    middle_name: ShortLine | None = None
+
+
 class Animal(Part):
     """Describe the animal whose history a user asks for. Without a name, all animals of the owner are meant.
 
@@ -106,6 +118,7 @@ class HistoryRequested(Message):
 
     Prescribers, pharmacists and delegates confirm ``is_current_patient``. Law enforcement gives a case number. A medical examiner
     also gives the date of death. An administrator gives a reason. With ``animal``, ``patient`` describes the owner.
+    ``other_names`` are searched with the same birth date, sex and ZIP code. Investigators cannot give any.
     """
 
     about = "request_id"
@@ -128,6 +141,7 @@ class HistoryRequested(Message):
     date_of_death: OrBlank[Day] = None
     reason: OrBlank[Prose] = None
     patient: Criteria
+    other_names: Annotated[tuple[OtherName, ...], Items(OTHER_NAMES_MAX)] | None = None
     animal: Animal | None = None
     period: Period | None = None
     answer_key: AnswerKey

@@ -125,6 +125,8 @@ class Fill(Shown):
     is_compound: bool = False
     is_sedative: bool = False
     is_unknown: bool = False
+    origin: str = ""
+    """How the prescription reached the pharmacy, in the codes of ASAP's DSP12."""
 
 
 class Prescriber(Shown):
@@ -136,6 +138,9 @@ class Prescriber(Shown):
     address: str = ""
     dea: str | None = None
     npi: str | None = None
+    last_name: str = ""
+    first_name: str = ""
+    middle_name: str = ""
 
 
 class Pharmacy(Shown):
@@ -148,6 +153,7 @@ class Pharmacy(Shown):
     dea: str | None = None
     npi: str | None = None
     reported_to: Day | None = None
+    ncpdp: str | None = None
 
 
 class Summary(Shown):

@@ -32,6 +32,7 @@ PAGES: Mapping[str, str] = MappingProxyType({
     "admin_requests": "/admin/requests",
     "admin_today": "/admin/today",
     "to_do": "/to-do",
+    "request": "/requests/{reference}",
     "verify": "/verify/{id}",
     "reset": "/reset/{id}",
     "confirm_address": "/confirm-address/{id}",

@@ -13,6 +13,7 @@ from handlers.names import repaired
 from handlers.patient_keys import Person
 from handlers.reviews.namesakes import animal_in, animal_named, middle_words
 from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPatient, Similar
+from messages.identifiers import NCPDP_LENGTH
 from store.contract import Transaction
 from store.dispensing import dispensers, registrants
 from store.dispensing.registrants import written_address
@@ -96,9 +97,13 @@ def prescribers_of(found: Sequence[Dispensed]) -> dict[str, Prescriber]:
 def _prescriber(no: int, found: Sequence[Dispensed]) -> Prescriber:
     originals = [one.original for one in found]
     with_address = (one for one in originals if one("PRE11") or one("PRE13"))  # only ASAP 5.0 has it
+    named = next((one for one in originals if _name(one)), originals[0])
     return Prescriber(
         no=no,
-        name=_first(_name(one) for one in originals),
+        name=_name(named),
+        last_name=named("PRE05"),
+        first_name=named("PRE06"),
+        middle_name=named("PRE07"),
         phone=_first(one("PRE08") for one in originals),
         address=_first(
             written_address(*(one(f"PRE{number}") for number in (11, 12, 13)), _region(one)) for one in with_address
@@ -135,6 +140,7 @@ async def pharmacies_of(tx: Transaction, found: Sequence[Dispensed]) -> dict[str
             address=own.address if own else "",
             dea=(own and own.dea) or (known and known.dea) or None,
             npi=(own and own.npi) or (known and known.npi) or None,
+            ncpdp=(known and known.ncpdp) or (number if len(number) == NCPDP_LENGTH else None),
             reported_to=date.fromisoformat(known.covered_to) if known and known.covered_to else None,
         )
     return pharmacies

@@ -175,7 +175,7 @@ async def list_fills(
         fills=fills,
         prescribers=tuple(_without(one, "dea", "npi") if is_patient else one for one in prescribers.values()),
         pharmacies=tuple(
-            _without(one, "reported_to", *(("dea", "npi") if is_patient else ())) if not is_clinical else one
+            _without(one, "reported_to", *(("dea", "npi", "ncpdp") if is_patient else ())) if not is_clinical else one
             for one in pharmacies.values()
         ),
         notices=_notices(request, doubts),

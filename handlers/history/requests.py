@@ -48,6 +48,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
         new = replace(
             new_request(context, asker), case_number=message.case_number or "", reason=message.reason or "",
             criteria=_written(message.patient), animal=_written(message.animal) if message.animal else "",
+            other_names=_other_names(message, asker),
         )  # fmt: skip
         known = await find_known(context, new)
     except Refuse as refusal:
@@ -79,7 +80,8 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
     criteria, animal = Criteria.model_validate_json(request.criteria), _animal_of(request, asker)
     is_complete = await fills.is_complete(context.tx)  # the projection may catch up during the search
     search = Search(context.tx)
-    found = await (search.persons(criteria) if animal is None else search.animals(criteria, animal))
+    other_names = [criteria.model_copy(update=name) for name in json.loads(request.other_names or "[]")]
+    found = await search.under_names([criteria, *other_names], animal)
     await _propose_namesakes(context, search, found)
     exact = [one for one in found if one.is_exact]
     if len(exact) == 1 or (asker.sees != "investigator" and search.is_one_person(exact)):
@@ -99,6 +101,13 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
         return await answer(context, request.request_id, outcome, text=text, criteria=criteria, animal=animal)
     text = _ADVICE["pending" if listed and not is_complete else "many" if len(found) > LISTED_MAX else outcome]
     return await answer(context, request.request_id, outcome, text=text, persons=tuple(listed.values()))
+
+
+def _other_names(message: HistoryRequested, asker: Asker) -> str:
+    """Return the further names as they are stored. An administrator approves an investigator's search for one name (rule 96)."""
+    if message.other_names and asker.sees == "investigator":
+        raise Refuse("not_valid", "An approval is for one name. Make a request for each.", field="other_names")
+    return json.dumps([one.model_dump() for one in message.other_names]) if message.other_names else ""
 
 
 def _animal_of(request: Request, asker: Asker) -> Animal | None:

@@ -90,6 +90,16 @@ class Search:
     """The keys that were read after the newest records of their birth date."""
     _forms: dict[tuple[str, bool], set[Identity]] = field(default_factory=dict)
 
+    async def under_names(self, names: Sequence[Criteria], animal: Animal | None) -> list[Match]:
+        """Return the persons or animals that fit any of these names, each with its best match."""
+        found: list[Match] = []
+        for criteria in names:
+            found += await (self.persons(criteria) if animal is None else self.animals(criteria, animal))
+        best: dict[str, Match] = {}
+        for one in _in_order(found):
+            best.setdefault(one.patient_id, one)
+        return [*best.values()]
+
     async def persons(self, criteria: Criteria) -> list[Match]:
         """Return the persons who fit, the exact ones first, then the most similar."""
         wanted = _wanted(criteria)

@@ -83,8 +83,8 @@ async def find_by_number(tx: Transaction, number: str) -> str | None:
     """Return the id of the active account with this NPI or DEA number. None if there is none, or two people claim it."""
     if await numbers.rivals(tx, number):
         return None
-    row = await tx.row("accounts.with_number", number=credentials.normalise_number(number))
-    return None if row is None else str(row["account_id"])
+    holders = await numbers.holders(tx, number)
+    return next((one.registration_id for one in holders if one.state == "active" and not one.is_replaced), None)
 
 
 async def get_for_update(tx: Transaction, account_id: str) -> Account | None:

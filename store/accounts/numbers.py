@@ -10,7 +10,7 @@ from messages.identifiers import DEA_LENGTH
 from messages.message import normalise_address
 from messages.registration import Applicant
 from store.accounts.credentials import normalise_number
-from store.contract import Transaction
+from store.contract import Row, Transaction
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +41,10 @@ class Holder:
     identity: Identity
     is_confirmed: bool
     """Whether an administrator confirmed at the approval that the numbers belong to this person."""
+    last_names: tuple[str, ...] = ()
+    """The last name on the form, and that of the account."""
+    is_replaced: bool = False
+    """Whether this is the DEA number on the form, but the account has another one by now."""
 
     @property
     def is_open(self) -> bool:
@@ -69,11 +73,29 @@ async def holders(tx: Transaction, number: str) -> list[Holder]:
         "numbers.holders", number=key, written=f"{dea}-{suffix}", institution=dea if suffix else ""
     ):
         form = Applicant.model_validate_json(row["applicant"])
-        if key == row["held_dea"] or key in personal(form).values():
-            identity = Identity(f"{row['first_name']} {row['last_name']}", row["email"], form.date_of_birth)
-            is_confirmed = row["numbers_confirmed_by"] is not None
-            found.append(Holder(row["registration_id"], row["account_no"], row["state"], identity, is_confirmed))
+        fields = {field for field, value in personal(form).items() if value == key}
+        if key == row["held_dea"] or fields:
+            is_replaced = fields == {"dea_number"} and row["held_dea"] not in (None, key)
+            found.append(_holder(row, form, is_replaced=is_replaced))
     return found
+
+
+async def licensed(tx: Transaction, number: str) -> list[Holder]:
+    """Return the accounts in any state whose state license or CSP registration has this number, oldest first."""
+    rows = await tx.rows("numbers.licensed", number=normalise_number(number))
+    return [_holder(row, Applicant.model_validate_json(row["applicant"])) for row in rows]
+
+
+def _holder(row: Row, form: Applicant, *, is_replaced: bool = False) -> Holder:
+    return Holder(
+        registration_id=row["registration_id"],
+        account_no=row["account_no"],
+        state=row["state"],
+        identity=Identity(f"{row['first_name']} {row['last_name']}", row["email"], form.date_of_birth),
+        is_confirmed=row["numbers_confirmed_by"] is not None,
+        last_names=(form.last_name, row["last_name"]),
+        is_replaced=is_replaced,
+    )
 
 
 async def rivals(tx: Transaction, number: str) -> list[Holder]:

@@ -49,12 +49,15 @@ class Request:
     answered_at: datetime | None = None
     collect_until: date | None = None
     no: int = 0
+    other_names: str = ""
+    """Further names of the patient that were searched for, as JSON."""
 
     @property
     def question(self) -> tuple[str, ...]:
         """Return what makes this request another one than others with the same id."""
         return (
             self.requester_id, self.on_behalf_of, self.audience, self.case_number, self.criteria, self.subject, self.animal,
+            self.other_names,
         )  # fmt: skip
 
     @property
@@ -82,7 +85,11 @@ class Copy:
 async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | None:
     """Store a request and return it with its number. Return None if its id was used before."""
     values = values_of("history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq)
-    return await get(tx, request.request_id) if await tx.run("history.insert", **values) else None
+    if not await tx.run("history.insert", **values):
+        return None
+    if request.other_names:
+        await tx.run("history.set_other_names", request_id=request.request_id, other_names=request.other_names)
+    return await get(tx, request.request_id)
 
 
 async def get(tx: Transaction, request_id: str) -> Request | None:

@@ -8,19 +8,6 @@ VALUES (:account_id, :email, :email_key, :role, 'active', :first_name, :last_nam
 SELECT account_id, email, role, state, first_name, last_name, password_hash, password_set_on, password_expires_on
 FROM accounts WHERE account_id = :account_id
 
--- name: with_number sqlite
--- The newest active account of the person with this NPI or DEA number.
-SELECT account_id FROM accounts WHERE state = 'active' AND account_id IN (
-    SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'npi' = :number
-    UNION SELECT account_id FROM held_credentials WHERE credential = 'dea' AND number_key = :number)
-ORDER BY no DESC LIMIT 1
-
--- name: with_number postgres
-SELECT account_id FROM accounts WHERE state = 'active' AND account_id IN (
-    SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'npi' = :number
-    UNION SELECT account_id FROM held_credentials WHERE credential = 'dea' AND number_key = :number)
-ORDER BY no DESC LIMIT 1
-
 -- name: hold sqlite
 -- Other transactions cannot change the account until this one ends. SQLite has one writer, so it needs no lock.
 SELECT account_id, email, role, state, first_name, last_name, password_hash, password_set_on, password_expires_on

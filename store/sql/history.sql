@@ -6,14 +6,17 @@ VALUES (:request_id, :requester_id, :on_behalf_of, :audience, :state, :criteria,
     :from_on, :to_on, :case_number, :reason, :persons, :patient_ids, :asked_at, :seq)
 ON CONFLICT DO NOTHING
 
+-- name: set_other_names
+UPDATE history_requests SET other_names = :other_names WHERE request_id = :request_id
+
 -- name: one sqlite
 -- Rule 97: Two messages about one request take effect one after the other. SQLite has one writer, so it needs no lock.
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
 FROM history_requests WHERE request_id = :request_id
 
 -- name: one postgres
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
 FROM history_requests WHERE request_id = :request_id FOR UPDATE
 
@@ -48,13 +51,13 @@ UPDATE history_requests SET state = 'expired' WHERE state = 'approved' AND colle
 
 -- name: waiting
 -- The requests that wait for an administrator.
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
 FROM history_requests WHERE state = 'received' AND no > :after ORDER BY no LIMIT :most
 
 -- name: of_user
 -- Rule 114: A user's own requests and those of delegates for this user, newest first.
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
 FROM history_requests WHERE no IN (
     SELECT no FROM (
@@ -66,12 +69,12 @@ FROM history_requests WHERE no IN (
 ORDER BY no DESC LIMIT :most
 
 -- name: of_all
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
 FROM history_requests WHERE no < :before ORDER BY no DESC LIMIT :most
 
 -- name: between
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, animal, subject, identity_document, from_on, to_on,
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
 FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at ORDER BY no
 

@@ -27,6 +27,13 @@ WHERE (r.decided_at IS NULL OR a.no IS NOT NULL) AND r.registration_id IN (
     UNION SELECT account_id FROM held_credentials WHERE credential = 'dea' AND number_key = :number)
 ORDER BY r.no
 
+-- name: licensed
+-- The accounts with this number of a state license or CSP registration.
+SELECT r.registration_id, a.no AS account_no, a.state, a.email, a.first_name, a.last_name, r.applicant, r.numbers_confirmed_by
+FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
+WHERE a.account_id IN (SELECT account_id FROM held_credentials WHERE credential IN ('license', 'csp') AND number_key = :number)
+ORDER BY a.no
+
 -- name: repeated sqlite
 -- The numbers that several accounts have or had.
 WITH forms AS (

@@ -187,7 +187,8 @@ async def _combined_notices(bench):
 
 
 def test_every_page_of_the_portal_has_its_row():
-    assert EXPECTED.keys() == {name for name, address in PAGES.items() if address.startswith("/")}
+    own = {name for name, address in PAGES.items() if address.startswith("/")}
+    assert EXPECTED.keys() == own - {"request"}  # FHIR answers link to that one
 
 
 @pytest.mark.parametrize("journey", [*JOURNEYS, _mended_and_approved, _combined_notices], ids=lambda one: one.__name__)

@@ -11,6 +11,7 @@ from importlib.util import find_spec
 from urllib.parse import urlsplit
 
 from messages.errors import Misconfigured
+from notifier.pages import pages
 from store.contract import Store
 from store.operations import sign_ins
 from workers.broker.intake import CHECK_SECONDS
@@ -68,7 +69,10 @@ async def web_services(
             if (listening := bound(settings.entrance_listen, "entrance")) is not None:
                 entrance = Entrance(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
                 certificate = settings.entrance_certificate
-                front, failures = entrance.app(fhir(entrance, store)), Failures(store, now, settings.machine)
+                front, failures = (
+                    entrance.app(fhir(entrance, store, _portal_page(settings))),
+                    Failures(store, now, settings.machine),
+                )
                 refusals = Refusals(failures)
                 front.add_middleware(refusals.watching)
                 services += [
@@ -79,6 +83,11 @@ async def web_services(
                 ]
                 stack.push_async_callback(entrance.close)
         yield services
+
+
+def _portal_page(settings: Settings) -> Callable[..., str] | None:
+    """Return what makes the address of a page, if the site has a portal. The default address is only an example."""
+    return pages(settings.portal_url, settings.portal_pages) if "portal_url" in settings.model_fields_set else None
 
 
 def refuse_open_console(settings: Settings) -> None:

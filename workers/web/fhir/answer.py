@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -23,17 +24,29 @@ from messages.history_report import (
     Prescriber,
     Similar,
 )
+from messages.identifiers import npi_is_valid
 from workers.history_page.assessments import cannot_tell, not_reached
 from workers.history_page.fills import drug_name, has_unknown_mme, remarks
 from workers.history_page.gaps import cautions_of, has_mme, late_pharmacies, notices_of, similar_to
 from workers.history_page.wording import count, number
-from workers.web.fhir.question import ANIMAL, DEA, NPI
+from workers.web.fhir.elements import ANIMAL, DEA, NPI
 
 Json = dict[str, JsonValue]
 
 _EXTENSION: Final = "http://hl7.org/fhir/us/pdmp/StructureDefinition/pdmp-"
 _CODES: Final = "http://terminology.hl7.org/CodeSystem/PMIX"
 _ABSENT: Final = "http://hl7.org/fhir/StructureDefinition/data-absent-reason"
+_NCPDP: Final = "http://terminology.hl7.org/CodeSystem/NCPDPProviderIdentificationNumber"
+_US_CORE: Final = "http://hl7.org/fhir/us/core/StructureDefinition/us-core-"
+_PROFILES: Final = {
+    "Bundle": f"{_EXTENSION}bundle-history-result",
+    "Patient": f"{_EXTENSION}patient",
+    "Organization": f"{_EXTENSION}organization-pharmacy",
+    "MedicationDispense": f"{_EXTENSION}medicationdispense",
+    "Practitioner": f"{_US_CORE}practitioner",
+    "MedicationRequest": f"{_US_CORE}medicationrequest",
+}
+_ONE_STATE: Final = "Other states were not searched."
 _ISSUES: Final = {
     "complete": ("information", "informational", "complete"),
     "choose": ("warning", "multiple-matches", "deferred"),
@@ -44,6 +57,7 @@ _ISSUES: Final = {
     "remark": ("information", "informational", ""),
     "incomplete": ("warning", "incomplete", "error"),
     "timeout": ("error", "timeout", "error"),
+    "throttled": ("error", "throttled", "error"),
 }
 """For each outcome the severity, the type of the issue, and the status that other programmes use (PMIX)."""
 _ALERTS: Final = {
@@ -51,7 +65,11 @@ _ALERTS: Final = {
     "opioid_with_benzodiazepine": ("04", "Opioid and benzodiazepine at the same time"),
     "daily_mme": ("05", "Morphine equivalents a day"),
 }
-_NDC_DIGITS: Final = 11
+_NDC: Final = re.compile(r"(?!99999)[0-9]{11}")
+"""Pharmacies give compounds numbers of their own, which begin with 99999."""
+_ORIGINS: Final = frozenset({"01", "02", "03", "04", "05", "06", "99"})
+"""The codes of ASAP's DSP12 that PMIX has too."""
+_REGION: Final = re.compile(r"(?P<state>[A-Za-z]{2})(?: (?P<zip>[0-9-]{5,10}))?|(?P<only_zip>[0-9-]{5,10})")
 _GENDERS: Final = {"F": "female", "M": "male", "U": "unknown"}
 _PAYMENT_CODES: Final = {text: code for code, text in PAYMENTS.items()}
 
@@ -68,22 +86,24 @@ def outcome_only(outcome: str, text: str) -> Json:
     return {"resourceType": "Parameters", "parameter": [_outcome([issue(outcome, text)])]}
 
 
-def as_parameters(answer: HistoryAnswer, source: str, *, lists_persons: bool = False) -> Json:
+def as_parameters(answer: HistoryAnswer, source: str, *, lists_persons: bool = False, link: str = "") -> Json:
     """Return the answer to a question. ``source`` is the address of this server.
 
-    ``lists_persons`` adds possible and similar persons in parameters that the guide does not have.
+    ``lists_persons`` adds possible and similar persons in parameters that the guide does not have. ``link`` is the page on
+    which the user chooses a person.
     """
     report = answer.report
-    parameters = [_without_history(answer)] if report is None else _with_history(report, answer.persons, source)
+    parameters = _without_history(answer, link) if report is None else _with_history(report, answer.persons, source)
     if lists_persons and (persons := answer.persons if report is None else similar_to(report, answer.persons)):
         parameters = [{"name": "request-id", "valueString": answer.request_id}, *map(_listed, persons), *parameters]
     return {"resourceType": "Parameters", "parameter": [*parameters]}
 
 
-def _without_history(answer: HistoryAnswer) -> Json:
+def _without_history(answer: HistoryAnswer, link: str) -> list[Json]:
     """Say why there is none. Drugs of several persons must not be shown (rule 83)."""
     if answer.outcome != "choose":
-        return _outcome([issue(answer.outcome, answer.text or "There is no history.")])
+        text = answer.text or "There is no history."
+        return [_outcome([issue(answer.outcome, f"{text} {_ONE_STATE}" if answer.outcome == "no-data" else text)])]
     exact = [one for one in answer.persons if one.is_exact]
     facts = {
         "animal_name": "the animal's name",
@@ -96,7 +116,12 @@ def _without_history(answer: HistoryAnswer) -> Json:
     if not exact:
         advice = "None fits exactly. Check name and birth date, and leave out a ZIP code that may be new."
     text = f"It is not certain which patient is meant (possible: {len(answer.persons)}). {advice}"
-    return _outcome([issue("choose", f"{text} The user can choose in the portal, or here with list-persons.")])
+    if link:
+        text += " Or let the user open the link, sign in and choose."
+    else:
+        text += " Or send list-persons to get the possible persons, and let the user choose."
+    outcome = _outcome([issue("choose", f"{text} {_ONE_STATE}")])
+    return [{"name": "pdmp-history-link", "valueUrl": link}, outcome] if link else [outcome]
 
 
 def _with_history(report: HistoryReport, listed: Sequence[ListedPerson], source: str) -> list[Json]:
@@ -110,7 +135,7 @@ def _with_history(report: HistoryReport, listed: Sequence[ListedPerson], source:
     status = "remark" if warnings or late else "complete"
     told = [issue(status, text) for text in (*_findings(report), *notices_of(report))]
     if not report.fills:
-        nothing = f"No fills from {period.from_on} to {period.to_on} were found."
+        nothing = f"No fills from {period.from_on} to {period.to_on} were found. {_ONE_STATE}"
         return [_outcome([*warnings, issue("remark" if warnings else "no-data", nothing), *told])]
     data: Json = {
         "extension": [
@@ -119,7 +144,7 @@ def _with_history(report: HistoryReport, listed: Sequence[ListedPerson], source:
         "name": "pdmp-history-data",
         "resource": _History(report, source).bundle(),
     }
-    return [data, _outcome(warnings + told + late)]
+    return [data, _outcome([*warnings, *told, issue("remark", _ONE_STATE), *late])]
 
 
 def _outcome(issues: list[Json]) -> Json:
@@ -153,17 +178,29 @@ def _listed(one: ListedPerson | Similar) -> Json:
 
 def _person(one: Identity | ListedPerson | Similar, gender: str) -> Json:
     """Return the elements that describe a patient. Sex and birth date in an animal's record may be those of its owner."""
-    name = _of(family=one.last_name, given=[part for part in (one.first_name, one.middle_name) if part])
+    name = _name(one.last_name, one.first_name, one.middle_name)
+    if "given" not in name:
+        name |= {"given": [None], "_given": [_unknown()]}
     if one.animal_name is None:
         return {"name": [name], "gender": _GENDERS.get(gender, "other"), "birthDate": str(one.date_of_birth)}
     species: Json = {"coding": [_coding(f"{_CODES}SpeciesTypeCode", "02", "Veterinary Patient")]}
     return {
         "extension": [{"url": ANIMAL, "extension": [{"url": "species", "valueCodeableConcept": species}]}],
-        "name": [{"family": one.last_name, "given": [one.animal_name or "Unnamed animal"]}],
+        "name": [_name(one.last_name, one.animal_name or "Unnamed animal")],
         "gender": "unknown",
-        "_birthDate": {"extension": [{"url": _ABSENT, "valueCode": "unknown"}]},
+        "_birthDate": _unknown(),
         "contact": [{"relationship": [{"text": "owner"}], "name": name}],
     }
+
+
+def _name(family: str, *given: str) -> Json:
+    name: Json = {"family": family} if family else {"_family": _unknown()}
+    return name | _of(given=[part for part in given if part])
+
+
+def _unknown() -> Json:
+    """Return what stands for a required value that nobody reported."""
+    return {"extension": [{"url": _ABSENT, "valueCode": "unknown"}]}
 
 
 @dataclass(frozen=True)
@@ -183,7 +220,7 @@ class _History:
             *(self._dispensed(one) for one in report.fills),
             *(self._indicator(no, one) for no, one in enumerate(report.indicators or (), start=1)),
         ]
-        return {"resourceType": "Bundle", "type": "collection", "entry": [*entries]}
+        return {"resourceType": "Bundle", "meta": self._meta("Bundle"), "type": "collection", "entry": [*entries]}
 
     @cached_property
     def _prescriptions(self) -> dict[tuple[int, str], Fill]:
@@ -196,8 +233,27 @@ class _History:
     def _link(self, kind: str, no: int) -> Json:
         return {"reference": self._address(kind, no)}
 
+    def _meta(self, kind: str) -> Json:
+        return _of(source=self.source, profile=[_PROFILES[kind]] if kind in _PROFILES else [])
+
+    def _identifiers(self, one: Pharmacy | Prescriber) -> list[Json]:
+        """Return the numbers. US Core requires one, and forbids an NPI with a wrong check digit."""
+        numbers = {NPI: one.npi if npi_is_valid(one.npi or "") else None, DEA: one.dea}
+        if isinstance(one, Pharmacy):
+            numbers[_NCPDP] = one.ncpdp
+        if not any(numbers.values()):
+            numbers[self.source] = f"{self.report.report_id}-{type(one).__name__.lower()}-{one.no}"
+        return [{"system": system, "value": value} for system, value in numbers.items() if value]
+
+    def _contact(self, one: Pharmacy | Prescriber) -> Json:
+        return {
+            "identifier": [*self._identifiers(one)],
+            "telecom": [{"system": "phone", "value": one.phone}] if one.phone else [],
+            "address": [_postal(one.address)] if one.address else [],
+        }
+
     def _entry(self, kind: str, no: int, **elements: JsonValue) -> Json:
-        head: Json = {"resourceType": kind, "id": f"{kind}-{no}", "meta": {"source": self.source}}
+        head: Json = {"resourceType": kind, "id": f"{kind}-{no}", "meta": self._meta(kind)}
         return {"fullUrl": self._address(kind, no), "resource": head | _of(**elements)}
 
     def _patient(self, one: Identity) -> Json:
@@ -214,16 +270,18 @@ class _History:
         )  # fmt: skip
 
     def _pharmacy(self, one: Pharmacy) -> Json:
-        return self._entry("Organization", one.no, active=True, name=one.name, **_contact(one))
+        return self._entry("Organization", one.no, active=True, name=one.name, **self._contact(one))
 
     def _prescriber(self, one: Prescriber) -> Json:
-        return self._entry("Practitioner", one.no, name=[{"text": one.name}] if one.name else [], **_contact(one))
+        name = _of(text=one.name) | _name(one.last_name, one.first_name, one.middle_name)
+        return self._entry("Practitioner", one.no, name=[name], **self._contact(one))
 
     def _prescription(self, one: Fill) -> Json:
         refills = one.refills_authorized
+        written_on = None if "written_on_unknown" in one.marks else one.written_on
         return self._entry(
             "MedicationRequest", one.no, status="unknown", intent="order", medicationCodeableConcept=_drug(one),
-            subject=self._link("Patient", one.identity), authoredOn=str(one.written_on),
+            subject=self._link("Patient", one.identity), authoredOn=_day(written_on),
             requester=self._link("Practitioner", one.prescriber),
             dispenseRequest={} if refills is None else {"numberOfRepeatsAllowed": refills},
         )  # fmt: skip
@@ -231,8 +289,7 @@ class _History:
     def _dispensed(self, one: Fill) -> Json:
         pharmacy = next(known for known in self.report.pharmacies if known.no == one.pharmacy)
         actor = self._link("Organization", one.pharmacy) | _of(display=pharmacy.name)
-        if numbers := _identifiers(pharmacy):
-            actor["identifier"] = numbers[0]
+        actor["identifier"] = self._identifiers(pharmacy)[0]
         prescription = self._prescriptions[one.pharmacy, one.prescription_number]
         number: Json = {"value": one.prescription_number}
         part = _coding("http://terminology.hl7.org/CodeSystem/v3-ActCode", "RFP" if one.fill_number else "FFP")
@@ -240,12 +297,19 @@ class _History:
             *remarks(one, self.report),
             *(["MME unknown"] if has_mme(self.report) and has_unknown_mme(one) else []),
         ]
-        payment = _coding(f"{_CODES}MethodofPayment", _PAYMENT_CODES.get(one.payment, "99"), one.payment)
+        payment = _coding(f"{_CODES}MethodofPayment", _PAYMENT_CODES.get(one.payment, "99"))
+        origin = _coding(f"{_CODES}TransmissionFormRxOriginCodeType", one.origin)
+        days: Json = {"_value": _unknown()} if "days_supply_unknown" in one.marks else {"value": one.days_supply}
+        sold_on = one.sold_on
+        if sold_on and sold_on < one.filled_on:  # FHIR forbids this order, and either date may be the wrong one
+            notes.append(f"reported as sold on {sold_on}, before it was filled")
+            sold_on = None
         return self._entry(
             "MedicationDispense", one.no,
             extension=[
                 # The first fill has the number 0, but the type of this extension begins with 1.
                 *_extension("rx-fill-number", valuePositiveInt=one.fill_number or None),
+                *_extension("rx-transmission-method", valueCoding=origin if one.origin in _ORIGINS else None),
                 *_extension("mme", valueDecimal=one.mme_per_day or None),
                 *_extension("method-of-payment", valueCoding=payment if one.payment else None),
             ],
@@ -253,8 +317,8 @@ class _History:
             subject=self._link("Patient", one.identity), performer=[{"actor": actor}],
             authorizingPrescription=[self._link("MedicationRequest", prescription.no) | {"identifier": number}],
             quantity={"value": float(one.quantity), "unit": one.unit or "units"},
-            daysSupply={"value": one.days_supply, "unit": "days"},
-            whenPrepared=str(one.filled_on), whenHandedOver=_day(one.sold_on),
+            daysSupply=days | {"unit": "days"},
+            whenPrepared=str(one.filled_on), whenHandedOver=_day(sold_on), _whenHandedOver=None if sold_on else _unknown(),
             type={"coding": [part], "text": f"Partial fill {one.partial_fill}"} if one.partial_fill else None,
             note=[{"text": _plain(text[0].upper() + text[1:])} for text in notes],
         )  # fmt: skip
@@ -287,24 +351,26 @@ class _History:
 
 def _drug(one: Fill) -> Json:
     """Name a drug. A compound has no NDC, and that of an ingredient would name another product."""
-    is_ndc = not one.is_compound and len(one.ndc) == _NDC_DIGITS and one.ndc.isdecimal()
-    return _of(coding=[_coding("http://hl7.org/fhir/sid/ndc", one.ndc)] if is_ndc else [], text=_plain(drug_name(one)))
+    reported = _coding("http://hl7.org/fhir/sid/ndc", one.ndc) | {"userSelected": True}
+    return _of(
+        coding=[reported] if not one.is_compound and _NDC.fullmatch(one.ndc) else [], text=_plain(drug_name(one))
+    )
 
 
 def _plain(text: str) -> str:
     return text.replace("\u00a0", " ")
 
 
-def _contact(one: Pharmacy | Prescriber) -> Json:
-    return {
-        "identifier": [*_identifiers(one)],
-        "telecom": [{"system": "phone", "value": one.phone}] if one.phone else [],
-        "address": [{"text": one.address}] if one.address else [],
-    }
-
-
-def _identifiers(one: Pharmacy | Prescriber) -> list[Json]:
-    return [{"system": system, "value": value} for system, value in ((NPI, one.npi), (DEA, one.dea)) if value]
+def _postal(written: str) -> Json:
+    """Return an address that ``written_address`` joined. Without its state or ZIP code, nothing tells town from street."""
+    *lines, last = written.split(", ")
+    if not (region := _REGION.fullmatch(last)):
+        return {"text": written}
+    town = lines.pop() if lines and not any(map(str.isdigit, lines[-1])) else ""
+    street: list[JsonValue] = [", ".join(lines)] if lines else []
+    return _of(
+        text=written, line=street, city=town, state=region["state"], postalCode=region["zip"] or region["only_zip"]
+    )
 
 
 def _extension(name: str, **value: JsonValue) -> list[Json]:

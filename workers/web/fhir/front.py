@@ -6,6 +6,7 @@ The front has no rules and stores nothing. Each request becomes one message with
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -16,23 +17,23 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Mount, Route
 
-from messages.errors import PmpError
-from store.accounts import accounts, numbers
+from messages.errors import Malformed, PmpError
+from messages.files.archives import ArchiveLimits, only_file_of
+from messages.files.documents import plain_json
 from store.contract import Store, Transaction
 from workers.history_client import HistoryClient, NotAnswered
 from workers.web.entrance import Entrance, on_error, on_http_error, read_body
 from workers.web.fhir.answer import Json, as_parameters, outcome_only
-from workers.web.fhir.question import ACCOUNT, NPI, Identifier, read_question
+from workers.web.fhir.question import read_question
+from workers.web.fhir.users import Found, account_of
 
 _BODY_BYTES_MAX: Final = 256 * 1024
 """A question has a few resources. Some clients add their text as HTML."""
 _WAIT_SECONDS: Final = 10.0
 """A doctor waits in front of a patient. The workers answer within a second."""
 _GUIDE: Final = "http://hl7.org/fhir/us/pdmp"
-_SHARED_NUMBER: Final = (
-    "Two accounts have this NPI or DEA number, so it does not say who asks. "
-    "Call the program office, or send the account's id."
-)
+_TEMPORARY: Final = {"too_many": "throttled", "too_old": "timeout"}
+"""The outcome of refusals after which the same user may ask again. To a client, ``disallowed`` means never."""
 _CODES: Final = {
     401: "login", 403: "forbidden", 404: "not-found", 405: "not-supported", 408: "timeout", 413: "too-long",
     415: "not-supported", 429: "throttled", 503: "transient",
@@ -40,47 +41,57 @@ _CODES: Final = {
 """The type of the issue for each HTTP status. Others are ``invalid``."""
 
 
-def fhir(entrance: Entrance, store: Store) -> Mount:
-    """Return the addresses below ``/fhir``. The formal definition of the operation and its text name different ones."""
-    ask = partial(_history, entrance, store)
+def fhir(entrance: Entrance, store: Store, page: Callable[..., str] | None = None) -> Mount:
+    """Return the addresses below ``/fhir``. The formal definition of the operation and its text name different ones.
+
+    ``page`` returns the address of a page of the portal, if there is a portal.
+    """
+    ask = partial(_history, entrance, store, page)
     paths = ("/Patient/$pdmp-history", "/$pdmp-history")
     routes = [Route("/metadata", _metadata), *(Route(path, ask, methods=["POST"]) for path in paths)]
     return Mount("/fhir", Starlette(routes=routes, exception_handlers={PmpError: failed, HTTPException: failed}))
 
 
-async def _history(entrance: Entrance, store: Store, request: Request) -> Response:
+async def _history(entrance: Entrance, store: Store, page: Callable[..., str] | None, request: Request) -> Response:
     """Ask the workers for a patient, and return their answer in FHIR."""
     await entrance.login(request)
-    question = read_question(await read_body(request, _BODY_BYTES_MAX))
+    question = read_question(await _json_body(request))
 
-    async def find(tx: Transaction) -> tuple[str, str | None]:
-        practitioner = await _account(tx, question.practitioner)
-        return (await _account(tx, question.delegate), practitioner) if question.delegate else (practitioner, None)
+    async def find(tx: Transaction) -> list[Found]:
+        return [await account_of(tx, user) for user in question.users]
 
-    requester, on_behalf_of = await store.read(find)
+    found = await store.read(find)
+    requester, on_behalf_of = found[-1].account_id, found[0].account_id if question.delegate else None
     try:
         async with asyncio.timeout(_WAIT_SECONDS), entrance.sending(request) as publisher:
             if choice := question.choice:
                 answer = await HistoryClient(publisher, requester, choice.request_id).choose(choice.persons)
             else:
-                client = HistoryClient(publisher, requester)
-                answer = await client.request(question.patient, on_behalf_of=on_behalf_of, animal=question.animal)
+                answer = await HistoryClient(publisher, requester).request(
+                    question.patient,
+                    other_names=question.other_names or None,
+                    on_behalf_of=on_behalf_of,
+                    animal=question.animal,
+                )
     except TimeoutError:
         return _response(outcome_only("timeout", "The answer did not come in time. Ask again."))
     except NotAnswered as refused:
-        people = [one for one in (question.practitioner, question.delegate) if one and one.system != ACCOUNT]
-        is_shared = any([await store.read(partial(numbers.rivals, number=one.value)) for one in people])
-        outcome = refusal(refused)
-        return _response(outcome_only("disallowed", _SHARED_NUMBER) if is_shared else outcome)
-    return _response(as_parameters(answer, _address(request), lists_persons=question.lists_persons))
+        outcome, doubt = refusal(refused), next((one.doubt for one in found if one.doubt), "")
+        return _response(outcome_only("disallowed", doubt) if doubt else outcome)
+    link = page("request", reference=answer.request_id) if page else ""
+    return _response(as_parameters(answer, _address(request), lists_persons=question.lists_persons, link=link))
 
 
-async def _account(tx: Transaction, person: Identifier) -> str:
-    """Return the account of a person. The workers refuse an unknown number, and record who asked."""
-    if person.system == ACCOUNT:
-        return person.value
-    kind = "NPI" if person.system == NPI else "DEA"
-    return await accounts.find_by_number(tx, person.value) or f"{kind}:{person.value}"
+async def _json_body(request: Request) -> bytes:
+    """Return the body as plain JSON, also if it is packed or has a byte order mark."""
+    if request.headers.get("content-encoding", "").strip().lower() not in ("", "identity", "utf-8", "gzip"):
+        text = "The content encoding is neither empty nor gzip."
+        raise Malformed(text, field="content_encoding", code="wrong_content_encoding")
+    body = plain_json(only_file_of(await read_body(request, _BODY_BYTES_MAX), ArchiveLimits(_BODY_BYTES_MAX)))
+    if body.lstrip().startswith(b"<"):
+        text = "XML is not supported. Send application/fhir+json."
+        raise Malformed(text, field="content_type", code="wrong_content_type")
+    return body
 
 
 def refusal(refused: NotAnswered) -> Json:
@@ -94,7 +105,7 @@ def refusal(refused: NotAnswered) -> Json:
         return outcome_only("error", "The question could not be answered. Ask the program office.")
     if outcome is None or (refused.field or "").startswith("patient."):
         raise refused
-    return outcome_only(str(outcome), refused.text)
+    return outcome_only(_TEMPORARY.get(refused.code, str(outcome)), refused.text)
 
 
 async def _metadata(request: Request) -> Response:

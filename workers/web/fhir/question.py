@@ -2,82 +2,64 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
-from typing import Final, Literal, TypeVar
+from datetime import UTC, date, datetime
+from typing import Annotated, Final, Literal, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field, JsonValue, ValidationError
+from pydantic import Field, JsonValue, ValidationError
 from pydantic_core import to_json
 
-from messages.errors import Invalid, Malformed
-from messages.history import Animal, Criteria, Number
-from messages.message import Day, Reference, ShortLine
+from messages.errors import Invalid
+from messages.files.documents import not_json
+from messages.history import OTHER_NAMES_MAX, Animal, Criteria, Number, OtherName
+from messages.message import Day, Reference
+from workers.web.fhir.elements import (
+    ACCOUNT,
+    ANIMAL,
+    DEA,
+    NPI,
+    Address,
+    Coding,
+    Concept,
+    Extension,
+    Identifier,
+    Name,
+    Resource,
+    Text,
+    or_default,
+    readable,
+)
+from workers.web.fhir.persons import home_zip, ranked, searched_names
+from workers.web.fhir.users import User, usable
 
-NPI: Final = "http://hl7.org/fhir/sid/us-npi"
-DEA: Final = "http://terminology.hl7.org/NamingSystem/usdeanumber"
-ACCOUNT: Final = "urn:pmp:account"
-"""The system of account ids. Delegates without a licence have no other number."""
-ANIMAL: Final = "http://hl7.org/fhir/StructureDefinition/patient-animal"
+__all__ = [
+    "ACCOUNT", "ANIMAL", "DEA", "NPI", "Address", "Choice", "Coding", "Concept", "Extension", "Identifier", "Name", "Owner",
+    "Parameter", "Parameters", "Patient", "Person", "Practitioner", "Question", "Resource", "read_question",
+]  # fmt: skip
+
 _HUMAN: Final = frozenset({"01", "337915000"})
 """The species in the codes of PMIX and of SNOMED CT."""
-_NUMBER: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,55}")
 _GENDERS: Final[dict[str, Literal["F", "M"]]] = {"female": "F", "male": "M"}
-R = TypeVar("R", bound="Resource")
-
-
-class Resource(BaseModel):
-    """The base class of all parts that we read. Other elements do not matter here."""
-
-    model_config = ConfigDict(extra="ignore", frozen=True, strict=True)
-
-
-class Name(Resource):
-    """A HumanName."""
-
-    use: str = ""
-    family: ShortLine
-    given: tuple[ShortLine, ...] = ()
-
-
-class Address(Resource):
-    """An Address."""
-
-    zip: ShortLine | None = Field(None, alias="postalCode")
-
-
-class Coding(Resource):
-    """A Coding."""
-
-    code: str = ""
-
-
-class Concept(Resource):
-    """A CodeableConcept."""
-
-    coding: tuple[Coding, ...] = ()
-
-
-class Extension(Resource):
-    """An Extension, or a part of one."""
-
-    url: str = ""
-    concept: Concept = Field(Concept(), alias="valueCodeableConcept")
-    extension: tuple[Extension, ...] = ()
+_PRACTITIONER, _DELEGATE = "authorized-practitioner", "delegate-practitioner"
+_READ_ONCE: Final = frozenset({"patient", "animal-owner", _PRACTITIONER, _DELEGATE, "request-id"})
+_IDENTIFIERS_MAX: Final = 100
+"""Each is looked up. A doctor may have a license and a DEA number in every state."""
+R = TypeVar("R", bound=Resource)
 
 
 class Person(Resource):
     """A Patient, or a RelatedPerson who owns an animal."""
 
-    name: tuple[Name, ...] = Field(min_length=1)
-    born_on: Day | None = Field(None, alias="birthDate")
-    gender: str = ""
-    address: tuple[Address, ...] = ()
+    name: Annotated[tuple[Name, ...], readable(Name, is_needed=True)] = Field(min_length=1)
+    born_on: Annotated[Day | None, or_default(Day, None)] = Field(None, alias="birthDate")
+    gender: Text = ""
+    address: Annotated[tuple[Address, ...], readable(Address)] = ()
     extension: tuple[Extension, ...] = ()
 
     @property
     def official_name(self) -> Name:
         """Return the name by which the person is known. Earlier names may also be there."""
-        return next((one for one in self.name if one.use == "official"), self.name[0])
+        return ranked(self.name, _today())[0]
 
     @property
     def is_animal(self) -> bool:
@@ -91,17 +73,18 @@ Owner = Patient = Person
 """The names of release 0.1.0."""
 
 
-class Identifier(Resource):
-    """An Identifier."""
+class Qualification(Resource):
+    """A qualification of a Practitioner. Many systems keep licenses here."""
 
-    system: str = ""
-    value: str = ""
+    identifier: Annotated[tuple[Identifier, ...], readable(Identifier)] = ()
 
 
 class Practitioner(Resource):
     """A Practitioner."""
 
-    identifier: tuple[Identifier, ...] = ()
+    identifier: Annotated[tuple[Identifier, ...], readable(Identifier)] = ()
+    name: Annotated[tuple[Name, ...], readable(Name)] = ()
+    qualification: Annotated[tuple[Qualification, ...], readable(Qualification)] = ()
 
 
 class Parameter(Resource):
@@ -133,6 +116,7 @@ class Question:
     """Name the patient, the practitioner, and the delegate who asks for the practitioner.
 
     With ``animal``, ``patient`` is its owner. ``lists_persons``: the client can show possible persons, and send a ``choice``.
+    ``practitioner`` and ``delegate`` are their strongest identifiers. ``users`` has all that is known of both, in this order.
     """
 
     patient: Criteria
@@ -141,6 +125,8 @@ class Question:
     animal: Animal | None = None
     lists_persons: bool = False
     choice: Choice | None = None
+    other_names: tuple[OtherName, ...] = ()
+    users: tuple[User, ...] = ()
 
 
 def read_question(body: bytes) -> Question:
@@ -152,8 +138,8 @@ def read_question(body: bytes) -> Question:
     """
     parameters = _read(Parameters, body, "Parameters").parameter
     chosen = [one.number for one in parameters if one.name == "person"]
-    resources = {one.name: one.resource for one in parameters if one.name != "person"}
-    if len(resources) + len(chosen) < len(parameters):
+    resources = {one.name: one.resource for one in parameters if one.name in _READ_ONCE}
+    if len(resources) < sum(one.name in _READ_ONCE for one in parameters):
         raise Invalid("Give each parameter once. A question is about one patient.", field="Parameters.parameter")
     if any(one.name == "pre-stage-only" and one.is_true for one in parameters):
         # The history would be released and recorded, although nobody looks at it yet.
@@ -164,49 +150,67 @@ def read_question(body: bytes) -> Question:
 
     patient = resource(Person, "patient")
     owner = resource(Person, "animal-owner") if "animal-owner" in resources else None
-    criteria, animal = _wanted(patient, owner)
+    criteria, other_names, animal = _wanted(patient, owner, _today())
     request_id = next((one.text for one in parameters if one.name == "request-id"), None)
     choice = to_json({"request-id": request_id, "person": chosen})
-    practitioner, delegate = "authorized-practitioner", "delegate-practitioner"
+    roles = (_PRACTITIONER, _DELEGATE) if _DELEGATE in resources else (_PRACTITIONER,)
+    users = tuple(_user(resource(Practitioner, role), role) for role in roles)
     return Question(
         criteria,
-        _number(resource(Practitioner, practitioner), practitioner),
-        _number(resource(Practitioner, delegate), delegate) if delegate in resources else None,
+        users[0].identifiers[0],
+        users[1].identifiers[0] if _DELEGATE in resources else None,
         animal,
         any(one.name == "list-persons" and one.is_true is True for one in parameters),
         _read(Choice, choice, "Parameters") if chosen or "request-id" in resources else None,
+        other_names,
+        users,
     )
 
 
-def _wanted(patient: Person, owner: Person | None) -> tuple[Criteria, Animal | None]:
+def _today() -> date:
+    return datetime.now(UTC).date()
+
+
+def _wanted(
+    patient: Person, owner: Person | None, today: date
+) -> tuple[Criteria, tuple[OtherName, ...], Animal | None]:
     """Return whom to search. Pharmacies report an animal under its owner, so its own sex and address must not count."""
-    if not patient.official_name.given:
+    called = next((one.given[0] for one in ranked(patient.name, today) if one.given), None)
+    if called is None:
         raise _invalid("patient.name.given")
-    called, is_animal = patient.official_name.given[0], owner is not None or patient.is_animal
-    person = owner or (Person(name=(Name(family=patient.official_name.family),)) if is_animal else patient)
-    name, born_on = person.official_name, person.born_on or patient.born_on
+    person, role = (owner, "animal-owner") if owner else (patient, "patient")
+    is_animal = owner is not None or patient.is_animal
+    names = searched_names(person.name, today, otherwise_called=called)
+    if not names:
+        raise _invalid(f"{role}.name.family")
+    if len(names) > OTHER_NAMES_MAX + 1:
+        raise Invalid(f"At most {OTHER_NAMES_MAX + 1} names can be searched at once.", field=f"{role}.name")
+    born_on = person.born_on or patient.born_on
     if born_on is None and is_animal:
         raise Invalid("Give the birthDate of animal-owner, of patient, or of both.", field="animal-owner.birthDate")
     if born_on is None:
         raise _invalid("patient.birthDate")
+    is_human = owner is not None or not is_animal
     criteria = Criteria(
-        last_name=name.family,
-        first_name=name.given[0] if name.given else called,
-        middle_name=name.given[1] if len(name.given) > 1 else None,
+        **names[0].model_dump(),
         date_of_birth=born_on,
-        gender=_GENDERS.get(person.gender),
-        zip=next((one.zip for one in person.address if one.zip), None),
+        gender=_GENDERS.get(person.gender) if is_human else None,
+        zip=home_zip(person.address, today) if is_human else None,
     )
-    return criteria, Animal(name=called, date_of_birth=patient.born_on) if is_animal else None
+    return criteria, tuple(names[1:]), Animal(name=called, date_of_birth=patient.born_on) if is_animal else None
 
 
-def _number(person: Practitioner, name: str) -> Identifier:
-    """Return the number by which we know a person."""
-    for system in (ACCOUNT, NPI, DEA):
-        for one in person.identifier:
-            if one.system == system and _NUMBER.fullmatch(one.value):
-                return one
-    raise Invalid(f"{name} needs an NPI or a DEA number as its identifier.", field=f"{name}.identifier")
+def _user(person: Practitioner, role: str) -> User:
+    """Return all by which we may know a person."""
+    last_names = tuple(one.family for one in person.name if one.family)
+    given = [*person.identifier, *(one for qualification in person.qualification for one in qualification.identifier)]
+    identifiers = usable(given, has_name=bool(last_names))
+    if not identifiers:
+        text = f"{role} needs an NPI, a DEA number, the account's id, or a state license together with name.family."
+        raise Invalid(text, field=f"{role}.identifier")
+    if len(identifiers) > _IDENTIFIERS_MAX:
+        raise Invalid(f"{role} may have at most {_IDENTIFIERS_MAX} identifiers.", field=f"{role}.identifier")
+    return User(identifiers, last_names)
 
 
 def _read(kind: type[R], body: bytes, name: str) -> R:
@@ -215,7 +219,7 @@ def _read(kind: type[R], body: bytes, name: str) -> R:
     except ValidationError as error:
         fault = error.errors(include_input=False, include_url=False, include_context=False)[0]
         if fault["type"] == "json_invalid":
-            raise Malformed("The body is not JSON.", field="body", code="not_json") from None
+            raise not_json(body) from None
         # The path has names of FHIR elements and positions, and no value.
         raise _invalid(".".join([name, *map(str, fault["loc"])])) from None
 

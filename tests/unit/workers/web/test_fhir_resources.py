@@ -15,6 +15,7 @@ from messages.answer import Answer
 from messages.errors import Permanent
 from messages.history import Animal, Criteria
 from messages.history_report import AnswerOutcome, HistoryAnswer, Indicator, ListedPerson, Pharmacy, Similar
+from tests.fhir.profiles import faults
 from tests.house.test_tree import ROOT
 from tests.unit.workers.history_page.test_page import (
     ALPRAZOLAM,
@@ -58,7 +59,7 @@ def test_a_history_has_the_resources_that_the_guide_names() -> None:
     pharmacies = (Pharmacy(no=1, name="ELM STREET PHARMACY", dea="BE1234563", phone="8605550100", address="1 ELM ST"),)
     made = report(*fills, indicators=(danger,), pharmacies=pharmacies, notices=("Ask the pharmacy.",))
     answer = answered("complete", report=made.model_copy(update={"complete_to": made.made_at - timedelta(hours=1)}))
-    assert issues(answer) == [("warning", "incomplete")] + [("information", "informational")] * 3
+    assert issues(answer) == [("warning", "incomplete")] + [("information", "informational")] * 4
     entries = answer["parameter"][0]["resource"]["entry"]
     kinds = [one["resource"]["resourceType"] for one in entries]
     assert {kind: kinds.count(kind) for kind in kinds} == {
@@ -124,6 +125,16 @@ def test_an_animal_is_its_own_patient():
     )
 
 
+def test_values_that_nobody_reported_are_marked_as_absent():
+    made = report(fill(1, 5, **OXYCODONE, marks=("written_on_unknown", "days_supply_unknown")))
+    solo = changed(made.patient, identities=(changed(made.patient.identities[0], first_name=""),))
+    made = changed(made, patient=solo, prescribers=tuple(changed(one, name="") for one in made.prescribers))
+    answer = answered("complete", report=made)
+    assert faults(answer) == set()
+    assert "authoredOn" not in resources(answer, "MedicationRequest")[0]
+    assert "value" not in resources(answer, "MedicationDispense")[0]["daysSupply"]
+
+
 LEFT_OUT = {
     "the guide echoes no request": "format criteria made_for role on_behalf_of",
     "the source names the program": "state",
@@ -154,6 +165,7 @@ def variants(part, path=""):
         "payment": "Medicare",
         "gender": "F",
         "quantity": "7",
+        "origin": "05",
     }
     for name in type(part).model_fields:
         value, full = getattr(part, name), f"{path}{name}"
@@ -190,7 +202,7 @@ def test_each_field_of_a_report_is_translated_or_left_out_by_name():
     made = report(whole, indicators=(high, many), cautions=(UNKNOWN_DRUG,), notices=("Ask.",))
     made = changed(
         made, prescribers=(changed(made.prescribers[0], **contact),),
-        pharmacies=(changed(made.pharmacies[0], **contact), Pharmacy(no=2, name="OAK")),
+        pharmacies=(changed(made.pharmacies[0], **contact, ncpdp="0765430"), Pharmacy(no=2, name="OAK")),
     )  # fmt: skip
     identity, similar = (
         changed(made.patient.identities[0], animal_name="REX", zip="06103"),
