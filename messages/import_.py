@@ -8,9 +8,16 @@ from __future__ import annotations
 
 from typing import Annotated, Any, ClassVar, Final, Literal, Self
 
-from pydantic import Field, model_validator
+from pydantic import (
+    Field,
+    ValidationError,
+    ValidationInfo,
+    ValidatorFunctionWrapHandler,
+    field_validator,
+    model_validator,
+)
 
-from messages.credential import CspHolder, Status
+from messages.credential import Number, Status
 from messages.dispenser import Exempt
 from messages.message import (
     Day,
@@ -162,12 +169,27 @@ class ImportDispensers(TableBatch):
     rows: Annotated[tuple[ImportedDispenser, ...], Items(ROWS_MAX, least=1)]
 
 
-class ImportedLicense(CspHolder):
+class ImportedLicense(Part):
     """Describe the holder of a CSP registration as it was at ``as_of``. Without it, any report here wins over the row."""
 
-    npi: Npi | None = None
+    csp_number: Number
+    name: Line
     status: Status
+    expires_on: Day | None = None
+    email: Email | None = None
+    npi: Npi | None = None
     as_of: Moment | None = None
+
+    @field_validator("email", "npi", mode="wrap")
+    @classmethod
+    def _never_hides_an_end(cls, given: object, read: ValidatorFunctionWrapHandler, info: ValidationInfo) -> object:
+        """Leave out a wrong cell of a registration that has ended. Only holders of valid ones are ever contacted."""
+        try:
+            return read(given)
+        except ValidationError:
+            if info.data.get("status", "active") == "active":
+                raise
+            return None
 
 
 class ImportLicenses(TableBatch):

@@ -89,7 +89,7 @@ def column_map_of(document: Mapping[str, Any], sheet: Sheet) -> ColumnMap:
 
 def _texts(document: Mapping[str, Any], key: str) -> Iterator[tuple[Sequence[str], str]]:
     """Yield each text in a table with its keys. TOML makes ``patient.zip`` a table in a table."""
-    tables = [((key,), document.get(key, {}))]
+    tables: list[tuple[tuple[str, ...], Any]] = [((key,), document.get(key, {}))]
     for path, table in tables:
         if not isinstance(table, dict):
             raise Invalid(f"{'.'.join(path)} must be {'a text in quotation marks' if path[1:] else 'a table'}.")

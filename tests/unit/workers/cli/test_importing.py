@@ -104,7 +104,7 @@ async def test_rule_130_accounts_keep_their_state_and_nobody_gets_an_email(state
         account("COP", OFFICER, agency_name="Troop A", badge_number="7", trained_on="2020-05-06"),
     ]
     assert await state.imports("accounts", rows) == (7, 0, {})
-    revoked = [{"csp_number": "CSP.LATE", "name": "Late", "status": "revoked"}]
+    revoked = [{"csp_number": "CSP.LATE", "name": "Late", "status": "revoked", "npi": "123", "email": "none"}]
     assert await state.imports("licenses", revoked) == (1, 0, {})
     links = [{"delegate_id": "DEL", "supervisor_id": one, "linked_on": "2019-04-01"} for one in ("DOC", "LATE")]
     assert await state.imports("delegates", links) == (2, 0, {})
