@@ -275,7 +275,7 @@ def _drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: 
         yield Need("drugs_stale", "today", "The table of drugs is from an earlier release", detail, command)
     elif newest is None:
         text = "The table of drugs has only examples" if loaded else "The table of drugs is empty"
-        detail = "Histories cannot assess real drugs, and no review is due. Load the FDA's directory."
+        detail = "Histories cannot assess other drugs, and their fills make no review due. Load the FDA's directory."
         yield Need("drugs_missing", "today", text, detail, command)
     elif now - newest > timedelta(days=policy.drug_table_days_max):
         text = f"The table of drugs is {age(newest, now)} old"

@@ -36,6 +36,17 @@ _PATIENT_NOTICES: Final = (
     "This is your own copy. If an entry is wrong, ask the pharmacy that reported it to correct it.",
 )
 """Rule 104. A patient may do what they like with their copy."""
+_INVESTIGATOR_NOTICES: Final = (
+    NOTICES[0],
+    "Use this report only for its case. Do not hand it over to the patient, and do not put it where others can read it. "
+    "Patients get their own copy from the program.",
+)
+"""Rule 103 lets those who treat a patient discuss the report. That is no advice for an investigation."""
+_NOTICES_OF: Final = {
+    "patient": _PATIENT_NOTICES,
+    "investigator": _INVESTIGATOR_NOTICES,
+    "examiner": _INVESTIGATOR_NOTICES,
+}
 _CLINICAL: Final = frozenset({"treating", "examiner", "administrator"})
 """Who sees amounts of opioids and indicators (rule 98)."""
 _RULES: Final[tuple[Rule, ...]] = ("prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme")
@@ -184,7 +195,7 @@ async def list_fills(
 
 def _notices(request: ReportRequest, doubts: Sequence[Caution]) -> tuple[str, ...]:
     """Return the texts of a report. They repeat the cautions, because a client of version 0.1.0 does not know that field."""
-    return *(_PATIENT_NOTICES if request.audience == "patient" else NOTICES), *(one.text for one in doubts)
+    return *_NOTICES_OF.get(request.audience, NOTICES), *(one.text for one in doubts)
 
 
 def _summary(found: Sequence[Dispensed]) -> Summary:

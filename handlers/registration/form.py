@@ -48,18 +48,18 @@ async def accepted_form(context: Context, form: Applicant, role: Role) -> Applic
         FieldFault(f"applicant.{name}", "missing", "is required for this role (rule 3)") for name in role.missing(form)
     ]
     wrong = [FieldFault(f"applicant.{name}", "not_valid", text) for name, text in _impossible(form, context.today)]
-    if missing:
-        raise Refuse(
-            "form_incomplete", "The form lacks required fields (rule 3).", missing[0].field, (*missing, *wrong)
-        )
-    if wrong:
-        raise Refuse("form_invalid", "The form has impossible values (rule 3).", wrong[0].field, tuple(wrong))
     text = "belongs to an open account. If that account is yours, sign in to it. Otherwise contact the program"
     used = [
         FieldFault(f"applicant.{name}", "number_in_use", text)
         for name, number in numbers.personal(form).items()
         if any(one.is_open for one in await numbers.holders(context.tx, number))
     ]
+    if missing:
+        raise Refuse(
+            "form_incomplete", "The form lacks required fields (rule 3).", missing[0].field, (*missing, *wrong, *used)
+        )
+    if wrong:
+        raise Refuse("form_invalid", "The form has impossible values (rule 3).", wrong[0].field, (*wrong, *used))
     if used:
         raise Refuse(
             "number_in_use", "An open account has this NPI or DEA number (rule 3).", used[0].field, tuple(used)

@@ -248,6 +248,7 @@ async def test_an_investigator_collects_after_the_approval(portal, doctor):
     await browser.open("/to-do")
     await browser.follow("Collect the report")
     assert "Oxycodone" in (await browser.press("Collect the report")).text
+    assert "only for its case" in browser.text and "discuss" not in browser.text
     assert "MME" not in browser.text
 
 

@@ -187,3 +187,21 @@ async def test_without_a_list_of_cards_no_card_is_called_invalid(portal):
     registry = await page_of(portal, await portal.person("Medical Marijuana Registry"), "/cards")
     await registry.press("Check card", {"Card number": "MMP-1", "Cardholder": BORN_ON})
     assert "cannot be checked" in registry.text and "No valid card" not in registry.text
+
+
+async def test_a_number_in_use_is_named_together_with_the_other_errors(portal):
+    doctor, browser = await portal.person(), await page_of(portal, None, "/register")
+    await browser.press("Continue", {"Your role": "Dentist"})
+    await browser.press("Continue", {"NPI": doctor.form["npi"], "Phone number": "12"})
+    assert browser.error_at("Phone number")
+    assert any(error.startswith("NPI: An account has this number") for error in browser.errors)
+
+
+async def test_a_user_who_forgot_the_address_tries_one_after_another(portal):
+    doctor, browser = await portal.person(), await page_of(portal, None, "/sign-in")
+    await browser.follow("Reset your password")
+    await browser.press("Send the link", {"E-mail address": "old@example.org"})
+    await browser.follow("try another address")
+    await browser.press("Send the link", {"E-mail address": doctor.email})
+    assert "/reset/" in await portal.link(doctor.email, "password_reset")
+    assert await portal.mails("old@example.org") == []

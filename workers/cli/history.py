@@ -187,7 +187,7 @@ async def card(
         if json:
             print_json(answer.model_dump(mode="json", exclude_none=True))
         else:
-            say(f"The card is {answer.card}.")
+            say(answer.text or f"The card is {answer.card}.")
         return GOOD if answer.card == "valid" else AT_FAULT
 
     return await _with_client(account, ask, json=json)

@@ -111,7 +111,7 @@ class Form:
 
         Values with an error are left out, so that the workers judge the others. ``stand_ins`` replace those that must be there.
         """
-        values, found = self.values, {}
+        values, found = self.values, dict[str, str]()
         for _ in range(2):  # first the model's faults, then the workers'
             found, self.errors = self.errors | found, {}
             self.values = {name: stand_ins.get(name) if name in found else value for name, value in values.items()}

@@ -8,6 +8,7 @@ from typing import Final
 from starlette.responses import Response
 
 from messages.answer import Answer
+from messages.history import Criteria
 from messages.history_report import HistoryAnswer, HistoryReport
 from workers.history_page import embedded, fills, gaps, wording
 from workers.portal.routing import Audience
@@ -48,10 +49,8 @@ def _other_than_found(report: HistoryReport) -> str:
     asked, patient = report.criteria, report.patient
     if asked is None or patient is None:
         return ""
-    typed, *found = (
-        (one.first_name.casefold(), one.last_name.casefold(), one.date_of_birth)
-        for one in (asked, patient, *patient.identities)
-    )
+    people: list[Criteria | wording.Named] = [asked, patient, *patient.identities]
+    typed, *found = ((one.first_name.casefold(), one.last_name.casefold(), one.date_of_birth) for one in people)
     return "" if typed in found else f"{asked.first_name} {asked.last_name}, born {wording.inline(asked.date_of_birth)}"
 
 
