@@ -43,5 +43,5 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     await check(staff)
 
     await press(hers, "Change your e-mail address")
-    await expect(hers.get_by_role("heading", name="Sign in")).to_be_visible()
+    await expect(hers.get_by_role("heading", name="Sign in", exact=True)).to_be_visible()
     assert "The password was shared." in (await site.mail(doctor.email, "account.suspended")).text
