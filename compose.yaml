@@ -2,6 +2,7 @@
 #     PASSWORD=$(openssl rand -hex 16)  SEALING_KEY=$(openssl rand -base64 32)  AUDIT_KEY=$(openssl rand -hex 16)
 # Then: docker compose up. The messages stay in the volumes. E-mails are files in the volume `data`.
 # The portal is at http://127.0.0.1:8480. In this trial it shares the workers' broker user and sealing key; on a server it must not.
+# SFTP is at sftp://pmp@127.0.0.1:2222/CT/, with the same password.
 services:
   rabbitmq:
     image: docker.io/library/rabbitmq:4-management
@@ -63,4 +64,20 @@ services:
       PMP_PORTAL_LISTEN: portal:8480
       PMP_PORTAL_DOCUMENTS: /data/documents
 
-volumes: { rabbitmq: {}, postgres: {}, data: {}, documents: {} }
+  sftp:
+    <<: *pmp
+    command: [sftp]
+    depends_on: { topology: { condition: service_completed_successfully } }
+    restart: unless-stopped
+    stop_grace_period: 60s
+    hostname: sftp
+    ports: ["127.0.0.1:2222:2222"]
+    volumes: ["sftp:/data"]
+    environment:
+      PMP_AMQP_URL: amqp://pmp:${PASSWORD:?}@rabbitmq/pmp
+      PMP_UNVERIFIED_HOSTS: '["rabbitmq"]'
+      PMP_SFTP_LISTEN: sftp:2222
+      PMP_SFTP_HOST_KEY: /data/host-key
+      PMP_SFTP_SPOOL: /data/spool
+
+volumes: { rabbitmq: {}, postgres: {}, data: {}, documents: {}, sftp: {} }

@@ -63,6 +63,8 @@ _MANY: Final = 20
 _GREYLISTED_MAX: Final = 5
 _LONG_PAUSE = timedelta(hours=1)
 _PROOF_LATE = timedelta(hours=26)
+_UPLOADS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_unfinished": "today"}
+"""The needs that SFTP servers report. Each is the first word of a part."""
 _CHANNELS = {"mail": "e-mail", "event": "event", "answer": "answer"}
 
 
@@ -195,12 +197,20 @@ def _sweep_missed(status: Status, pauses: Sequence[Pause], policy: Policy) -> It
 
 def _part_fails(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
     for one in status.troubles:
-        if check_of(one.part) is not None:
+        if check_of(one.part) is not None or one.part.partition(" ")[0] in _UPLOADS:
             continue
         if one.last_at - one.since_at >= _RETRY_LATE or status.seen_at - one.since_at >= _RETRY_LATE:
             often = f"{counted(one.failures, 'time')} in {age(one.since_at, status.seen_at)}"
             detail = f"{one.error}, {often}. It is tried again. The log has more."
             yield Need("part_fails", "now", f"This part fails: {one.part}", detail, "pmp status")
+
+
+def _uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
+    for one in status.troubles:
+        name, _space, server = one.part.partition(" ")
+        if name in _UPLOADS:
+            detail = f"They are on the SFTP server {server}. Their senders may believe that they have reported."
+            yield Need(name, _UPLOADS[name], one.error, detail, "pmp sftp --waiting")
 
 
 def _proof_failed(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
@@ -290,7 +300,7 @@ def _recovery(findings: Sequence[journal.Finding]) -> Iterator[Need]:
 
 CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[Need]], ...] = (
     _intake, _nobody_consumes, _failures, _not_sent, _retries_overdue, _sweep_missed, _part_fails, _proof_failed,
-    _mail_held, _paused,
+    _mail_held, _paused, _uploads,
 )  # fmt: skip
 
 

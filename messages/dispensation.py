@@ -90,6 +90,18 @@ class DispensationFileUploaded(Message):
     content: bytes = Field(repr=False)
 
 
+class DispensationUploadsDelayed(Message):
+    """An SFTP server says how many uploads have waited too long in its spool. Two zeros say that none does any more."""
+
+    about = "server"
+    rights = allow()
+    sample = '{"server": "sftp-1", "complete_files": 2, "unfinished_files": 0}'
+
+    server: Annotated[str, Field(pattern=r"^[A-Za-z0-9._-]{1,255}$")]
+    complete_files: Annotated[int, Field(ge=0, le=1_000_000_000)]
+    unfinished_files: Annotated[int, Field(ge=0, le=1_000_000_000)]
+
+
 class DispensationZeroReported(Message):
     """A pharmacy dispensed nothing on some days (rule 42).
 

@@ -1,4 +1,4 @@
-"""Optional tools of the tests: PHP, Java, Node, promtool and a browser.
+"""Optional tools of the tests: PHP, Java, Node, promtool, OpenSSH, curl and a browser.
 
 A tool that is not installed is unpacked from Debian's package. If that fails too, the test is skipped, but in CI it fails.
 """
@@ -13,10 +13,12 @@ import pytest
 UNPACK = Path(__file__).parents[2] / "deploy/unpack-debian"
 PACKAGES = {
     "chromium": "chromium",
+    "curl": "curl",
     "java": "default-jdk-headless",
     "node": "nodejs",
     "php": "php-cli",
     "promtool": "prometheus",
+    "ssh": "openssh-client",
 }
 
 

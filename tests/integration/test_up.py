@@ -21,7 +21,9 @@ import aio_pika
 import pytest
 from aio_pika.abc import AbstractChannel, AbstractQueue
 
+from messages.files.uploads import message_id_of
 from tests.helpers.servers import processes_of, wait_until
+from tests.helpers.sftp import Clients
 
 ROOT = Path(__file__).parents[2]
 SAMPLE = ROOT / "messages" / "samples" / "dispensation.file_submitted.dat"
@@ -90,6 +92,12 @@ def test_an_operator_works_beside_it_and_ctrl_c_ends_all(tmp_path: Path) -> None
         plain = json.loads(pmp(tmp_path, variables, "submit", str(SAMPLE), "--json")[1])
         assert plain["result"] == answer["result"]
         assert pmp(tmp_path, {}, "doctor")[0] == 0
+        clients = Clients(tmp_path, urlsplit(variables["SFTP_URL"]).port)
+        clients.trust_server(".local/sftp-host-key")
+        with clients.paramiko(variables["RABBITMQ_USER"], variables["RABBITMQ_PASSWORD"]) as sftp:
+            sftp.put(SAMPLE, "CT/sample.dat")
+        uploaded = message_id_of("sample.dat", SAMPLE.read_bytes())
+        wait_until(lambda: '"done"' in pmp(tmp_path, {}, "trace", uploaded, "--json")[1], "the upload is handled")
         assert "EXAMPLE OPIOID" in pmp(tmp_path, {}, "drugs", "list")[1]
         key = f"{variables['SEALING_KEY_ID']} {variables['SEALING_PUBLIC_KEY']}\n"
         assert pmp(tmp_path, {}, "keys", "public") == (0, key)

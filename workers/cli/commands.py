@@ -14,6 +14,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "scheduler": ("processes:scheduler", "Start each sweep at its time."),
         "web": ("processes:web", "Serve the console for operators, and metrics."),
         "portal": ("portal:portal", "Serve the portal for applicants, users and administrators."),
+        "sftp": ("sftp:sftp", "Serve SFTP for pharmacy gateways."),
         "console": ("web:console", "Print a link that opens the console, once."),
         "migrate": ("processes:migrate", "Create or update the tables of the database."),
         "sweep": ("processes:sweep", "Run one sweep now, for a date that was missed."),

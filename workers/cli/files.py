@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gzip
 import zlib
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -14,7 +13,7 @@ from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import ASAP
 from messages.errors import Malformed
-from messages.files.archives import is_archive
+from messages.files.packing import wire_form
 from workers.cli.output import hint
 from workers.client import Publisher
 
@@ -22,8 +21,6 @@ APP_ID = "pmp-cli"
 _ASAP_KIND = "dispensation.file_submitted"
 _GZIP = b"\x1f\x8b"
 _SILENT_SECONDS = 5.0
-_WORTH_BYTES = 64 * 1024
-"""For larger files, gzip saves more time than it takes. An ASAP file shrinks to about a tenth."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,13 +91,7 @@ def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
     Raises:
         Malformed: it cannot be read, or is too large.
     """
-    raw = read(file)
-    if raw.startswith(_GZIP):
-        body = Body(raw, "gzip")
-    elif use_gzip or (use_gzip is None and len(raw) >= _WORTH_BYTES and not is_archive(raw)):
-        body = Body(gzip.compress(raw, 6, mtime=0), "gzip")  # without the time: the same file must be the same message
-    else:
-        body = Body(raw)
+    body = Body(*wire_form(read(file), use_gzip=use_gzip))
     if len(body.wire) > bytes_max:
         raise Malformed(f"{file} has {len(body.wire)} bytes to send. At most {bytes_max} are allowed: split it.")
     return body

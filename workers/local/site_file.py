@@ -69,6 +69,8 @@ def site_file(
         "SEALING_PUBLIC_KEY": public_key[1],
         "TEST_ACCOUNT": TEST_ACCOUNT,
     }
+    if site.sftp_listen:
+        values["SFTP_URL"] = f"sftp://{site.sftp_listen}"
     if site.portal_listen and portal_login is not None:
         values["PMP_PORTAL_URL"] = site.portal_url
         values["PORTAL_AMQP_URL"] = portal_login.get_secret_value()

@@ -39,6 +39,7 @@ from workers.local.sample_site import (
     sample_logins,
     send_sample_fills,
 )
+from workers.local.sftp import sftp_of, with_sftp
 from workers.local.site_file import LOCAL, site_file
 from workers.portal.routing import sent_kinds
 from workers.portal_role import serving_portal
@@ -60,7 +61,8 @@ async def up(settings: Settings, say: Say) -> None:
     is_private = not settings.amqp_url.get_secret_value()
     async with prepared(settings, say) as placed:
         entrance = placed.entrance_listen or "127.0.0.1:8485"
-        site = with_portal(placed.model_copy(update={"entrance_listen": entrance}), is_private=is_private)
+        site = with_sftp(placed.model_copy(update={"entrance_listen": entrance}), is_private=is_private)
+        site = with_portal(site, is_private=is_private)
         programme = factory.programme_of(site)
         key = programme.vault.sealing_key
         public_key = (key.key_id, base64.b64encode(key.public_key).decode())
@@ -95,7 +97,7 @@ async def up(settings: Settings, say: Say) -> None:
                 async with factory.open_store(site) as store:
                     say(f"Console:      {await new_link(store, site)} (works once)")
             portal = site.model_copy(update={"amqp_url": portal_login})
-            async with serving_portal(portal) if site.portal_listen else nullcontext():
+            async with serving_portal(portal) if site.portal_listen else nullcontext(), sftp_of(site, say):
                 await _run_roles(site, say, logins, needs_fills=needs_samples and bool(logins))
         say("Stopping. The last messages are finished first.")
 
@@ -172,7 +174,7 @@ async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
 def with_free_addresses(settings: Settings) -> Settings:
     """Return the settings with other ports for the web pages if theirs are taken, so that two sites can run here."""
     free = {}
-    for name in ("console_listen", "entrance_listen", "portal_listen", "health_listen"):
+    for name in ("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen"):
         address: str = getattr(settings, name)
         host, _, port = address.rpartition(":")
         if address and _free_port(host, int(port)) is None and (other := _free_port(host, 0)):

@@ -7,10 +7,20 @@ from pathlib import Path
 from typing import Literal
 from urllib.parse import urlsplit
 
-from pydantic import Field, SecretStr, field_validator
+from pydantic import BaseModel, ConfigDict, Field, SecretStr, field_validator
 from pydantic_settings import BaseSettings
 
 Right = Literal["look", "act", "reveal"]
+
+
+class SftpClient(BaseModel):
+    """A sender that logs in to SFTP by key. A key brings no password, so its broker user is entered with it."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
+
+    user: str = Field(min_length=1)
+    password: SecretStr = Field(min_length=1)
+    keys: tuple[str, ...] = Field(min_length=1)
 
 
 class WebSettings(BaseSettings):
@@ -76,13 +86,33 @@ class WebSettings(BaseSettings):
         ge=1,
         description="How many public forms, such as sign-ins, one network address may send to each portal process.",
     )
+    sftp_listen: str = Field(
+        "",
+        description="The address on which `pmp sftp` listens, such as 0.0.0.0:22. If empty, there is no SFTP server.",
+    )
+    sftp_host_key: Path = Field(
+        Path(".local/sftp-host-key"),
+        description="The file with the SFTP server's private keys. The first start makes it. Clients stop if it changes.",
+    )
+    sftp_spool: Path = Field(
+        Path(".local/sftp-spool"),
+        description="The folder in which uploads wait until RabbitMQ has them. It has patient data. Each process needs its own.",
+    )
+    sftp_spool_bytes_max: int = Field(
+        4 * 1024**3, ge=1, description="The most bytes in that folder. One broker user may take half of them."
+    )
+    sftp_clients: dict[str, SftpClient] = Field(
+        default_factory=dict,
+        description='SFTP logins that use a key, each with its broker user, such as {"elm": {"user": "elm", "password": "…", '
+        '"keys": ["ssh-rsa AAAA…"]}}.',
+    )
     health_listen: str = Field(
         "127.0.0.1:9464",
         description="The address for monitoring: /live, /ready and /metrics. Each process on a machine needs its own. If "
         "empty, there is none.",
     )
 
-    @field_validator("console_listen", "entrance_listen", "portal_listen", "health_listen")
+    @field_validator("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen")
     @classmethod
     def _is_host_and_port(cls, address: str) -> str:
         if address and not re.fullmatch(r"(\[[0-9a-fA-F:]+\]|[A-Za-z0-9.-]+):\d{1,5}", address):

@@ -84,8 +84,14 @@ class BrokerLogins:
     """
 
     def __init__(
-        self, amqp_url: str, sealing_key: SealingKey | None = None, *, clock: Callable[[], float] = time.monotonic
+        self,
+        amqp_url: str,
+        sealing_key: SealingKey | None = None,
+        *,
+        clock: Callable[[], float] = time.monotonic,
+        app_id: str = "pmp-http",
     ) -> None:
+        self._app_id = app_id
         self._url = URL(amqp_url).update_query(auth="plain")
         """RabbitMQ must check the client's password, also if the workers log in by certificate (``auth=external``).
         Their certificate then only opens the TLS connection, which a broker may refuse without one."""
@@ -115,6 +121,10 @@ class BrokerLogins:
             raise TooMany("This user sends too many messages.", wait_seconds=wait)
         self._sending.count(publisher.user)
         return publisher
+
+    async def connection_of(self, user: str, password: str, address: str) -> Publisher:
+        """Return the connection of a client that does not speak HTTP. Raises as ``publisher``, but counts no message."""
+        return await self._checked(_usable(user, password), address)
 
     @asynccontextmanager
     async def sending(self, authorization: str, address: str) -> AsyncIterator[Publisher]:
@@ -168,7 +178,7 @@ class BrokerLogins:
         """Open a new connection. A known login is no guess, so wrong passwords from its address do not hold it up."""
         user, password = login
         url = self._url.with_user(user).with_password(password)
-        publisher = Publisher(str(url), app_id="pmp-http", attempts_max=2, sealing_key=self._sealing_key)
+        publisher = Publisher(str(url), app_id=self._app_id, attempts_max=2, sealing_key=self._sealing_key)
         before, opened_at = self._known.get(login), self._clock()
         try:
             await publisher.connect()
@@ -223,10 +233,14 @@ def _login(authorization: str) -> tuple[str, str]:
         colon = user = password = ""
     if scheme.lower() != "basic" or not colon or not user:
         raise NotAuthorised("Log in with your broker user (HTTP Basic).", code="login_missing")
-    # aiormq would send "guest" for an empty password. A zero byte separates the parts of a login (RFC 4616).
-    if not password or "\0" in user + password:
+    return _usable(user, password)
+
+
+def _usable(user: str, password: str) -> tuple[str, str]:
+    # aiormq would send "guest" for an empty user or password. A zero byte separates the parts of a login (RFC 4616).
+    if not user or not password or "\0" in user + password:
         raise NotAuthorised("The password is empty, or the login contains a zero byte.", code="login_refused")
-    if len(encoded) > _LOGIN_CHARS_MAX:
+    if len(base64.b64encode(f"{user}:{password}".encode())) > _LOGIN_CHARS_MAX:
         raise NotAuthorised("The user name and password are too long.", code="login_refused")
     if (user, password) == ("guest", "guest"):  # RabbitMQ has this login at first, but only for its own machine
         raise NotAuthorised("The first login of RabbitMQ cannot be used here.", code="login_refused")

@@ -80,6 +80,7 @@ KINDS = {
     "dispensation.list_requested": SENDER,
     "dispensation.record_submitted": SENDER,
     "dispensation.records_submitted": SENDER,
+    "dispensation.uploads_delayed": SENDER,
     "dispensation.zero_reported": BY_CONTACT,
     "dispenser.closed": SENDER,
     "dispenser.exemption_declared": SENDER,

@@ -31,7 +31,7 @@ def _only_these_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
         monkeypatch.delenv(name)
 
 
-@pytest.mark.parametrize("service", ["pmp", "portal"])
+@pytest.mark.parametrize("service", ["pmp", "portal", "sftp"])
 def test_compose_sets_only_real_settings(monkeypatch: pytest.MonkeyPatch, service: str) -> None:
     """The values are accepted, too."""
     secrets = {"PASSWORD": "made-up", "SEALING_KEY": SEALING_KEY, "AUDIT_KEY": new_private_key().hex()}
@@ -66,6 +66,14 @@ def test_other_machines_reach_the_portal_only_with_tls_and_a_second_factor(monke
     monkeypatch.setenv("PMP_SETTINGS_FILE", str(ROOT / "deploy" / "portal.toml"))
     with pytest.raises(Misconfigured, match=named):
         refuse_open_portal(load_settings(**changed))
+
+
+def test_the_example_settings_of_sftp_are_accepted_also_with_a_key_client(monkeypatch, tmp_path):
+    text = (ROOT / "deploy" / "sftp.toml").read_text()
+    (tmp_path / "sftp.toml").write_text(re.sub(r"(?m)^# (?=\[|\w+ = )", "", text))
+    monkeypatch.setenv("PMP_SETTINGS_FILE", str(tmp_path / "sftp.toml"))
+    settings = load_settings()
+    assert (settings.sftp_listen, settings.sftp_clients["elm"].user) == ("0.0.0.0:22", "elm")
 
 
 def test_the_example_settings_are_accepted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -56,6 +56,7 @@ def test_a_dispensation_goes_to_one_queue_only() -> None:
         "dispensation.list_requested",
         "dispensation.record_submitted",
         "dispensation.records_submitted",
+        "dispensation.uploads_delayed",
         "dispensation.zero_reported",
     }
     assert keys_of(plan(), FILES) == {"dispensation.file_submitted", "dispensation.file_uploaded"}

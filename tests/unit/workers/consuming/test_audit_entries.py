@@ -53,6 +53,7 @@ ENTRIES = {
     "dispensation.list_requested": ("", "open_errors"),
     "dispensation.record_submitted": ("", "AB1234563"),
     "dispensation.records_submitted": ("", "20261124-0001"),
+    "dispensation.uploads_delayed": ("", "sftp-1"),
     "dispenser.closed": ("", "AB1234563"),
     "dispenser.exemption_declared": ("", "AB1234563"),
     "dispenser.exemption_ended": ("", "AB1234563"),

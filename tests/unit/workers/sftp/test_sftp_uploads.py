@@ -1,0 +1,266 @@
+"""The SFTP server's limits and its spool, with a real SSH connection and a stand-in for RabbitMQ."""
+
+import gzip
+import os
+import socket
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+
+import asyncssh
+import pytest
+
+from messages.codec import Limits
+from messages.errors import BrokerAway, Malformed, Misconfigured, NotAuthorised
+from messages.files.uploads import message_id_of
+from workers.cli.files import packed
+from workers.settings import load_settings
+from workers.settings.descriptions import shown
+from workers.sftp.courier import Courier
+from workers.sftp.folder import Intake
+from workers.sftp.keys import host_keys, public_key
+from workers.sftp.server import listening_for_uploads
+from workers.sftp.spool import entries_in, opened_spool
+
+HOST_KEY = asyncssh.generate_private_key("ssh-ed25519")
+LIMITS = Limits(file_bytes_max=1000, file_unpacked_bytes_max=100_000)
+
+
+@dataclass
+class Broker:
+    """Stands for the logins and for every publisher."""
+
+    now: datetime = datetime(2026, 6, 15, tzinfo=UTC)
+    is_away: bool = False
+    refusals: dict = field(default_factory=dict)
+    sent: list = field(default_factory=list)
+    reports: list = field(default_factory=list)
+
+    async def connection_of(self, user, password, address):
+        if self.is_away:
+            raise BrokerAway("away")
+        return self
+
+    async def publish_body(self, kind, body, *, file_name, message_id, **_):
+        if file_name in self.refusals:
+            raise self.refusals[file_name]
+        self.sent.append((file_name, body, message_id))
+
+    async def publish(self, message):
+        self.reports.append((message.complete_files, message.unfinished_files))
+
+
+@dataclass
+class Served:
+    courier: Courier
+    port: int
+
+    @asynccontextmanager
+    async def client(self, user="elm"):
+        async with (
+            asyncssh.connect(
+                "127.0.0.1", self.port, username=user, password="made-up", config=None, client_keys=None, agent_path=None,
+                known_hosts=([HOST_KEY.convert_to_public()], [], []),
+            ) as connection,
+            connection.start_sftp_client() as sftp,
+        ):  # fmt: skip
+            yield sftp
+
+    async def look(self):
+        await self.courier.finish(10)
+        await self.courier.look()
+        await self.courier.finish(10)
+
+
+@asynccontextmanager
+async def served(folder, broker, *, bytes_max=10**6, passwords=()):
+    with opened_spool(folder, bytes_max, lambda: broker.now) as spool, socket.create_server(("127.0.0.1", 0)) as at:
+        courier = Courier(spool, broker, dict(passwords), broker, lambda: broker.now)
+        async with listening_for_uploads(at, Intake("CT", LIMITS, spool, courier, lambda: broker.now), [HOST_KEY], {}):
+            yield Served(courier, at.getsockname()[1])
+        await courier.finish(10)
+
+
+async def put(sftp, path, content=b"TH*"):
+    async with sftp.open(path, "wb") as opened:
+        await opened.write(content)
+
+
+def names(broker):
+    return [name for name, *_ in broker.sent]
+
+
+@pytest.mark.parametrize(
+    ("offset", "data"), [(0, b"x" * 100_001), (2**62, b"x"), (0, gzip.compress(b"") + b"x" * 1000)], ids=range(3)
+)
+async def test_a_write_past_the_limit_fails_and_closing_sends_nothing(tmp_path, offset, data):
+    async with served(tmp_path, broker := Broker()) as server, server.client() as sftp:
+        opened = await sftp.open("CT/a.dat", "wb")
+        await opened.write(b"TH*", 0)
+        with pytest.raises(asyncssh.SFTPFailure, match="Split it"):
+            await opened.write(data, offset)
+        with pytest.raises(asyncssh.SFTPFailure):
+            await opened.close()
+
+    assert (broker.sent, list(tmp_path.glob("*.data"))) == ([], [])
+
+
+async def test_parts_may_come_in_any_order_but_leave_no_gap(tmp_path):
+    async with served(tmp_path, broker := Broker()) as server, server.client() as sftp:
+        async with sftp.open("CT/whole.dat", "wb") as opened:
+            for offset, data in ((4, b"ef"), (0, b"ab"), (2, b"cd")):
+                await opened.write(data, offset)
+        opened = await sftp.open("CT/gap.dat", "wb")
+        await opened.write(b"ef", 4)
+        with pytest.raises(asyncssh.SFTPFailure):
+            await opened.close()
+
+    assert broker.sent == [("whole.dat", b"abcdef", message_id_of("whole.dat", b"abcdef"))]
+
+
+async def test_a_large_file_is_the_same_message_as_from_a_watched_folder(tmp_path):
+    (tmp_path / "a.dat").write_bytes(content := b"PAT*" * 20_000)
+    async with served(tmp_path / "spool", broker := Broker()) as server, server.client() as sftp:
+        await put(sftp, "CT/a.dat", content)
+
+    wire = packed(tmp_path / "a.dat", use_gzip=None, bytes_max=1000).wire
+    assert gzip.decompress(wire) == content
+    assert broker.sent == [("a.dat", wire, message_id_of("a.dat", wire))]
+
+
+async def test_the_bytes_and_the_record_are_on_the_disk_before_the_answer(tmp_path, monkeypatch):
+    synced, fsync = [], os.fsync
+    async with served(tmp_path, Broker(refusals={"a.dat": BrokerAway("away")})) as server, server.client() as sftp:
+        monkeypatch.setattr(os, "fsync", lambda number: (synced.append(os.fstat(number).st_ino), fsync(number)))
+        await put(sftp, "CT/a.dat")
+
+        files = (*tmp_path.glob("*.data"), *tmp_path.glob("*.json"), tmp_path)
+        assert synced == [file.stat().st_ino for file in files]
+
+
+@pytest.mark.parametrize("ending", [".UP", ".part", ".FilePart", ".tmp"])
+async def test_a_temporary_file_is_sent_once_when_it_gets_its_name_even_after_a_restart(tmp_path, ending):
+    async with served(tmp_path, broker := Broker()) as server, server.client() as sftp:
+        await put(sftp, f"CT/a{ending}")
+        with pytest.raises(asyncssh.SFTPFailure, match="cannot be continued"):
+            await sftp.open(f"CT/a{ending}", "ab")
+    assert broker.sent == []
+
+    async with served(tmp_path, broker) as server, server.client() as sftp:
+        await sftp.rename(f"CT/a{ending}", "CT/a.dat")
+        await sftp.posix_rename("CT/a.dat", "CT/b.dat")
+        assert await sftp.getsize("CT/b.dat") == 3
+    assert names(broker) == ["a.dat"]
+
+
+async def test_two_connections_with_one_temporary_name_each_send_their_own_file(tmp_path):
+    async with served(tmp_path, broker := Broker()) as server, server.client() as one, server.client() as other:
+        await put(one, "CT/a.tmp", b"one")
+        await put(other, "CT/a.tmp", b"other")
+        await one.rename("CT/a.tmp", "CT/one.dat")
+        await other.rename("CT/a.tmp", "CT/other.dat")
+
+    assert [row[:2] for row in broker.sent] == [("one.dat", b"one"), ("other.dat", b"other")]
+
+
+async def test_open_is_refused_without_broker_or_room_and_outside_the_folder(tmp_path):
+    async with served(tmp_path, broker := Broker(), bytes_max=20) as server, server.client() as sftp:
+        for path in ("NY/a.dat", "a.dat", "CT/sub/a.dat", ".ssh/authorized_keys"):
+            with pytest.raises(asyncssh.SFTPPermissionDenied, match="/CT"):
+                await sftp.open(path, "wb")
+        broker.is_away = True
+        with pytest.raises(asyncssh.SFTPFailure, match="later"):
+            await sftp.open("CT/a.dat", "wb")
+        with pytest.raises(asyncssh.ServiceNotAvailable):
+            async with server.client():
+                pass
+        broker.is_away = False
+        await put(sftp, "CT/a.tmp", b"x" * 10)
+        with pytest.raises(asyncssh.SFTPFailure, match="no room"):
+            await sftp.open("CT/b.dat", "wb")
+        async with server.client("oak") as other:
+            await put(other, "CT/oak.dat")
+        await sftp.remove("CT/a.tmp")
+        await put(sftp, "CT/b.dat")
+
+    assert sorted(names(broker)) == ["b.dat", "oak.dat"]
+
+
+async def test_no_operation_reaches_the_disk(tmp_path):
+    (real := tmp_path / "real.dat").write_text("kept")
+    (tmp_path / "empty").mkdir()
+    async with served(tmp_path / "spool", Broker()) as server, server.client() as sftp:
+        await sftp.truncate(real, 0)
+        for operation, *paths in (
+            (sftp.open, real), (sftp.stat, real), (sftp.remove, real), (sftp.listdir, tmp_path), (sftp.statvfs, tmp_path),
+            (sftp.readlink, real), (sftp.rename, real, "CT/a"), (sftp.link, real, tmp_path / "a"),
+            (sftp.symlink, real, tmp_path / "a"), (sftp.mkdir, tmp_path / "a"), (sftp.rmdir, tmp_path / "empty"),
+        ):  # fmt: skip
+            with pytest.raises((asyncssh.SFTPPermissionDenied, asyncssh.SFTPNoSuchFile)):
+                await operation(*paths)
+
+    assert (real.read_text(), sorted(os.listdir(tmp_path))) == ("kept", ["empty", "real.dat", "spool"])  # noqa: PTH208
+
+
+async def test_after_a_restart_files_go_at_once_or_at_the_next_login(tmp_path):
+    broker = Broker(refusals=dict.fromkeys(["elm.dat", "oak.dat"], BrokerAway("away")))
+    async with served(tmp_path, broker) as server:
+        for user in ("elm", "oak"):
+            async with server.client(user) as sftp:
+                await put(sftp, f"CT/{user}.dat")
+    (tmp_path / f"{'0' * 32}.data").write_text("half")
+    broker.refusals.clear()
+
+    async with served(tmp_path, broker, passwords={"elm": "made-up"}) as server:
+        await server.look()
+        assert names(broker) == ["elm.dat"]
+        async with server.client("oak"):
+            await server.look()
+
+    assert names(broker) == ["elm.dat", "oak.dat"]
+    assert [file.name for file in tmp_path.iterdir()] == ["lock"]
+
+
+async def test_late_files_are_kept_and_reported_and_block_no_other(tmp_path):
+    broker = Broker(refusals={"large.dat": Malformed("too large"), "oak.dat": NotAuthorised("no right")})
+    async with served(tmp_path, broker) as server, server.client() as sftp, server.client("oak") as other:
+        await put(other, "CT/oak.dat")
+        for name in ("large.dat", "a.tmp", "good.dat"):
+            await put(sftp, f"CT/{name}")
+        for wait, expected in ((14, []), (1, [(2, 0)]), (1, []), (24 * 60 - 16, [(2, 1)])):
+            broker.now += timedelta(minutes=wait)
+            broker.reports.clear()
+            await server.look()
+            assert broker.reports == expected
+    assert names(broker) == ["good.dat"]
+    assert len(entries_in(tmp_path)) == 3
+
+    for record in tmp_path.glob("*.json"):
+        record.unlink()
+    async with served(tmp_path, broker) as server:
+        await server.look()
+    assert broker.reports[-1] == (0, 0)
+
+
+def test_a_spool_serves_one_process(tmp_path):
+    with opened_spool(tmp_path, 1, datetime.now), pytest.raises(Misconfigured, match="Another process"):  # noqa: SIM117
+        with opened_spool(tmp_path, 1, datetime.now):
+            pass
+
+
+def test_keys_that_cannot_be_used_are_named(tmp_path):
+    for form in ("openssh", "rfc4716"):
+        text = HOST_KEY.export_public_key(form).decode().replace("\n", "\r\n")
+        assert public_key(text, "elm").public_data == HOST_KEY.public_data
+    dsa = asyncssh.generate_private_key("ssh-dss").export_public_key().decode()
+    for text, cause in ((dsa, "DSA"), (HOST_KEY.export_private_key().decode(), "private"), ("ssh-rsa A", "not a")):
+        with pytest.raises(Misconfigured, match=f"elm is.*{cause}"):
+            public_key(text, "elm")
+    (tmp_path / "key").write_bytes(HOST_KEY.export_public_key())
+    with pytest.raises(Misconfigured, match="PMP_SFTP_HOST_KEY"):
+        host_keys(tmp_path / "key")
+
+
+def test_the_settings_do_not_show_a_clients_password():
+    settings = load_settings(sftp_clients={"elm": {"user": "elm", "password": "made-up", "keys": ["ssh-rsa A"]}})
+    assert "made-up" not in shown("sftp_clients", settings.sftp_clients) + repr(settings)

@@ -1,0 +1,268 @@
+"""Show a client one folder, named after the state, into which it can only upload.
+
+No path of a client reaches the disk. Some clients report success although ``close`` failed, so everything that can be
+refused is refused at ``open`` or ``write``.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import stat
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final, NoReturn, cast
+
+import asyncssh
+import structlog
+from asyncssh import SFTPAttrs, SFTPFailure, SFTPName, SFTPNoSuchFile, SFTPPermissionDenied
+
+from messages.codec import Limits
+from messages.errors import PmpError, Transient
+from messages.files.archives import is_archive
+from workers.sftp.courier import Courier
+from workers.sftp.spool import Entry, Owner, Spool, Upload
+
+log = structlog.get_logger("pmp.sftp")
+
+_NAME_CHARS_MAX: Final = 255
+"""The workers keep no more of a file's name."""
+_NAMES_MAX: Final = 5000
+"""Submitted files that a connection still shows. A gateway may stay connected for months."""
+
+
+@dataclass(frozen=True, slots=True)
+class Intake:
+    """What the folders of all clients share."""
+
+    state: str
+    limits: Limits
+    spool: Spool
+    courier: Courier
+    now: Callable[[], datetime]
+
+
+class UploadFolder(asyncssh.SFTPServer):
+    """Answers the requests of one SFTP session, one after the other.
+
+    Args:
+        channel: the session.
+        intake: the spool and its limits.
+        owner: who has logged in.
+        submitted: the complete files of this connection, by name. Clients ask for them after the upload.
+    """
+
+    def __init__(
+        self, channel: asyncssh.SSHServerChannel[bytes], intake: Intake, owner: Owner, submitted: dict[str, Entry]
+    ) -> None:
+        super().__init__(channel)
+        self._intake = intake
+        self._spool = intake.spool
+        self._owner = owner
+        self._submitted = submitted
+        self._open: dict[Upload, int] = {}
+        """The files that are being written, each with its largest size."""
+        self._held: set[str] = set()
+        self.is_answering = False
+        """Whether a request of the client is being handled. Otherwise asyncssh calls on its own."""
+
+    async def open(self, path: bytes, pflags: int, _attrs: SFTPAttrs) -> Upload:
+        """Begin an upload, if it can be passed on."""
+        if not pflags & asyncssh.FXF_WRITE:
+            self._refuse()
+        name = self._file_name(path)
+        try:
+            await self._intake.courier.connection_of(self._owner.user)
+        except Transient:
+            raise SFTPFailure("The server cannot take files now. Try again later.") from None
+        except PmpError:
+            raise SFTPPermissionDenied("This login cannot send files. Ask the program's staff.") from None
+        earlier = self._unfinished().get(name)
+        if not pflags & asyncssh.FXF_TRUNC and (earlier or (pflags & asyncssh.FXF_APPEND and name in self._submitted)):
+            raise SFTPFailure("An upload cannot be continued. Send the whole file again.")
+        upload = self._spool.begin(self._owner, name)
+        self._open[upload] = self._intake.limits.file_unpacked_bytes_max
+        self._submitted.pop(name, None)
+        if earlier is not None:
+            self._spool.remove(earlier)
+        return upload
+
+    def write(self, file_obj: object, offset: int, data: bytes) -> int:
+        """Write a part of a file. After one failure the file is never sent, although clients still close it."""
+        upload = cast(Upload, file_obj)
+        if offset == 0 and is_archive(data):  # It will not shrink any further.
+            self._open[upload] = self._intake.limits.file_bytes_max
+        had_failed, upload.has_failed = upload.has_failed, True
+        if max(offset + len(data), upload.size_bytes) > self._open[upload]:
+            raise SFTPFailure(f"The file has more than {self._open[upload]} bytes. Split it.")
+        if had_failed:
+            raise SFTPFailure("An earlier part of this file was refused. Send the whole file again.")
+        self._spool.write(upload, offset, data)
+        upload.has_failed = False
+        return len(data)
+
+    async def close(self, file_obj: object) -> None:
+        """Store a file before the answer. asyncssh also calls this when a session breaks, which completes nothing."""
+        upload = cast(Upload, file_obj)
+        try:
+            if self.is_answering and upload.is_whole:
+                self._accept(await self._spool.commit(upload))
+                return
+        except OSError as error:
+            log.error("upload_not_stored", where=self._owner.user, reason=error.strerror)
+            raise
+        finally:
+            self._open.pop(upload, None)
+            self._spool.abandon(upload)
+        log.warning("upload_broken", where=self._owner.user)
+        if self.is_answering:
+            raise SFTPFailure("The file is incomplete and was not submitted. Send it again.")
+
+    async def rename(self, oldpath: bytes, newpath: bytes) -> None:
+        """Rename a file. A temporary file that gets its final name is complete. A submitted one is not sent again."""
+        old_name, new_name = self._file_name(oldpath), self._file_name(newpath)
+        if any(upload.name == old_name for upload in self._open):
+            raise SFTPFailure("Close the file before you rename it.")
+        if entry := self._unfinished().get(old_name):
+            self._hold(entry)
+            self._accept(await self._spool.rename(entry, new_name))
+        elif old_name in self._submitted:
+            self._submitted[new_name] = self._submitted.pop(old_name)
+        else:
+            raise _no_such_file()
+
+    posix_rename = rename
+
+    def remove(self, path: bytes) -> None:
+        """Delete a temporary file."""
+        name = self._file_name(path)
+        if entry := self._unfinished().get(name):
+            self._spool.remove(entry)
+        elif name in self._submitted:
+            raise SFTPPermissionDenied("This file is submitted already. Send a correction or a void instead.")
+        else:
+            raise _no_such_file()
+
+    def mkdir(self, path: bytes, _attrs: SFTPAttrs) -> None:
+        """Succeed for the state's folder, which senders are used to making."""
+        if not self._is_state_folder(_normal(path)):
+            raise self._wrong_place()
+
+    def realpath(self, path: bytes) -> bytes:
+        """Return the absolute form of a path."""
+        return _normal(path)
+
+    def stat(self, path: bytes) -> SFTPAttrs:
+        """Return the attributes of a folder, or of one of the client's own files."""
+        normal = _normal(path)
+        if normal == b"/" or self._is_state_folder(normal):
+            return self._folder_attributes()
+        folder, name = posixpath.split(normal)
+        if not self._is_state_folder(folder):
+            raise SFTPNoSuchFile(self._wrong_place().reason)
+        if file := self._files().get(_as_text(name)):
+            return self._attributes(file)
+        raise _no_such_file()
+
+    lstat = stat
+
+    def fstat(self, file_obj: object) -> SFTPAttrs:
+        """Return the attributes of an open file."""
+        return self._attributes(cast(Upload, file_obj))
+
+    async def scandir(self, path: bytes) -> AsyncIterator[SFTPName[bytes]]:
+        """List the state's folder, or the client's own files in it."""
+        normal = _normal(path)
+        if normal == b"/":
+            yield SFTPName(self._intake.state.encode(), b"", self._folder_attributes())
+        elif self._is_state_folder(normal):
+            for name, file in self._files().items():
+                yield SFTPName(name.encode(), b"", self._attributes(file))
+        else:
+            raise SFTPNoSuchFile(self._wrong_place().reason)
+
+    def exit(self) -> None:
+        """Delete what is still open, and leave the temporary files to the client's next session."""
+        for upload in self._open:
+            self._spool.abandon(upload)
+        self._spool.held -= self._held
+        self._held.clear()
+
+    def _ignore(self, *_arguments: object, **_named: object) -> None:
+        """Accept times and permissions, which clients set after an upload."""
+
+    setstat = lsetstat = fsetstat = fsync = _ignore
+
+    def _refuse(self, *_arguments: object, **_named: object) -> NoReturn:
+        raise SFTPPermissionDenied("This server only takes uploads.")
+
+    # The base class works on the real disk. It maps every path first, so an operation that asyncssh adds is refused too.
+    map_path = open56 = read = rmdir = readlink = symlink = link = lock = unlock = statvfs = fstatvfs = _refuse
+
+    def _accept(self, entry: Entry) -> None:
+        if not entry.is_complete:
+            self._hold(entry)
+            return
+        self._held.discard(entry.id)
+        self._spool.held.discard(entry.id)
+        self._submitted[entry.name] = entry
+        if len(self._submitted) > _NAMES_MAX:
+            del self._submitted[next(iter(self._submitted))]
+        self._intake.courier.wake(entry.owner.user)
+
+    def _hold(self, entry: Entry) -> None:
+        self._held.add(entry.id)
+        self._spool.held.add(entry.id)
+
+    def _unfinished(self) -> dict[str, Entry]:
+        """Return the owner's temporary files, without those of other live sessions. Of two with one name, ours counts."""
+        of_others = self._spool.held - self._held
+        found = [
+            entry
+            for entry in self._spool.entries()
+            if entry.owner == self._owner and not entry.is_complete and entry.id not in of_others
+        ]
+        return {entry.name: entry for entry in sorted(found, key=lambda entry: entry.id in self._held)}
+
+    def _files(self) -> dict[str, Entry | Upload]:
+        return {**self._submitted, **self._unfinished(), **{upload.name: upload for upload in self._open}}
+
+    def _file_name(self, path: bytes) -> str:
+        folder, raw_name = posixpath.split(_normal(path))
+        if not self._is_state_folder(folder):
+            raise self._wrong_place()
+        name = _as_text(raw_name)
+        if len(name) > _NAME_CHARS_MAX or not name.isprintable():
+            raise SFTPFailure(f"A file's name has at most {_NAME_CHARS_MAX} characters, all of them printable.")
+        return name
+
+    def _is_state_folder(self, normal_path: bytes) -> bool:
+        return normal_path.upper() == f"/{self._intake.state}".encode().upper()
+
+    def _wrong_place(self) -> SFTPPermissionDenied:
+        return SFTPPermissionDenied(f"Put files into the folder /{self._intake.state}. There is no other.")
+
+    def _folder_attributes(self) -> SFTPAttrs:
+        seconds = int(self._intake.now().timestamp())
+        return SFTPAttrs(size=0, permissions=stat.S_IFDIR | 0o700, atime=seconds, mtime=seconds)
+
+    def _attributes(self, file: Entry | Upload) -> SFTPAttrs:
+        seconds = int((file.stored_at if isinstance(file, Entry) else self._intake.now()).timestamp())
+        return SFTPAttrs(size=file.size_bytes, permissions=stat.S_IFREG | 0o600, atime=seconds, mtime=seconds)
+
+
+def _normal(path: bytes) -> bytes:
+    """Return an absolute path without dots. The parent of the root is the root."""
+    return posixpath.normpath(b"/" + path.lstrip(b"/"))
+
+
+def _as_text(name: bytes) -> str:
+    """Return a file's name. Older Windows clients do not write it in UTF-8."""
+    try:
+        return name.decode()
+    except UnicodeDecodeError:
+        return name.decode("cp1252", "replace")
+
+
+def _no_such_file() -> SFTPNoSuchFile:
+    return SFTPNoSuchFile("There is no such file. Submitted files leave the folder.")

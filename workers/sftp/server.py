@@ -1,0 +1,142 @@
+"""Accept SSH connections, and log senders in by their broker password or by a key."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections import Counter
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import Final
+
+import asyncssh
+import structlog
+
+from messages.errors import PmpError, Transient
+from workers.sftp.folder import Intake, UploadFolder
+from workers.sftp.session import SftpSession
+from workers.sftp.spool import Entry, Owner
+from workers.web.broker_logins import TooMany
+
+log = structlog.get_logger("pmp.sftp")
+
+_LOGIN_ENDING: Final = "@prodpmpsftp"
+"""PMP Clearinghouse gives logins with this ending, and some gateways add it themselves."""
+_LOGIN_SECONDS: Final = 60
+_KEEPALIVE_SECONDS: Final = 60
+"""After three without an answer a connection is closed, so that a dead client's upload leaves the spool."""
+_CONNECTIONS_MAX: Final = 2000
+"""A quarter of the file descriptors that the systemd unit allows."""
+_CONNECTIONS_PER_ADDRESS_MAX: Final = 100
+
+
+@dataclass(frozen=True, slots=True)
+class KeyClient:
+    """A sender that logs in by key, and its broker user."""
+
+    user: str
+    keys: Sequence[asyncssh.SSHKey]
+
+
+def login_of(user_name: str) -> str:
+    """Return a user name without the ending that means nothing here."""
+    return user_name[: -len(_LOGIN_ENDING)] if user_name.lower().endswith(_LOGIN_ENDING) else user_name
+
+
+@dataclass(slots=True)
+class _Connections:
+    """The open connections, and their number for each address."""
+
+    open: set[asyncssh.SSHServerConnection] = field(default_factory=set)
+    by_address: Counter[str] = field(default_factory=Counter)
+
+
+class _Client(asyncssh.SSHServer):
+    """One connection. The base class refuses every kind of forwarding."""
+
+    def __init__(self, intake: Intake, clients: Mapping[str, KeyClient], connections: _Connections) -> None:
+        self._intake = intake
+        self._clients = clients
+        self._connections = connections
+        self._address = ""
+        self._submitted: dict[str, Entry] = {}
+        self._password_logins: set[str] = set()
+
+    def connection_made(self, conn: asyncssh.SSHServerConnection) -> None:
+        self._connection = conn
+        self._address = (conn.get_extra_info("peername") or ("",))[0]
+        self._connections.open.add(conn)
+        self._connections.by_address[self._address] += 1
+        if (
+            len(self._connections.open) > _CONNECTIONS_MAX
+            or self._connections.by_address[self._address] > _CONNECTIONS_PER_ADDRESS_MAX
+        ):
+            conn.abort()
+
+    def connection_lost(self, _exc: Exception | None) -> None:
+        self._connections.open.discard(self._connection)
+        self._connections.by_address -= Counter([self._address])
+
+    def password_auth_supported(self) -> bool:
+        return True
+
+    def public_key_auth_supported(self) -> bool:
+        return True
+
+    async def validate_password(self, username: str, password: str) -> bool:
+        try:
+            await self._intake.courier.log_in(login_of(username), password, self._address)
+        except (Transient, TooMany) as error:
+            # "Wrong password" would make a pharmacy change a password that is right.
+            cause = str(error) if isinstance(error, TooMany) else "The server cannot take files now."
+            self._connection.disconnect(asyncssh.DISC_SERVICE_NOT_AVAILABLE, f"{cause} Try again later.")
+            return False
+        except PmpError:
+            log.info("sftp_login_refused", where=self._address)
+            return False
+        self._password_logins.add(login_of(username))
+        return True
+
+    def validate_public_key(self, username: str, key: asyncssh.SSHKey) -> bool:
+        client = self._clients.get(login_of(username))
+        return client is not None and any(key.public_data == known.public_data for known in client.keys)
+
+    def session_requested(self) -> tuple[asyncssh.SSHServerChannel[bytes], SftpSession]:
+        # The name comes from the finished login. A client may offer others' names and public keys before.
+        login = login_of(self._connection.get_extra_info("username"))
+        owner = Owner(login, login if login in self._password_logins else self._clients[login].user)
+        channel = self._connection.create_server_channel(encoding=None)
+        return channel, SftpSession(UploadFolder(channel, self._intake, owner, self._submitted))
+
+
+@asynccontextmanager
+async def listening_for_uploads(
+    listening: socket.socket, intake: Intake, host_keys: Sequence[asyncssh.SSHKey], clients: Mapping[str, KeyClient]
+) -> AsyncIterator[None]:
+    """Serve SFTP on a socket while the block runs. At its end, uploads that are under way break."""
+    logging.getLogger("asyncssh").setLevel(logging.CRITICAL)  # Its lines have the names of files.
+    connections = _Connections()
+    acceptor = await asyncssh.listen(
+        sock=listening,
+        server_factory=lambda: _Client(intake, clients, connections),
+        server_host_keys=host_keys,
+        server_version="PMP",
+        login_timeout=_LOGIN_SECONDS,
+        keepalive_interval=_KEEPALIVE_SECONDS,
+        allow_pty=False,
+        line_editor=False,
+        agent_forwarding=False,
+        x11_forwarding=False,
+        gss_host=None,
+        config=None,
+    )
+    try:
+        yield
+    finally:
+        acceptor.close()
+        remaining = list(connections.open)
+        for connection in remaining:
+            connection.abort()
+        await asyncio.gather(acceptor.wait_closed(), *(connection.wait_closed() for connection in remaining))

@@ -1,0 +1,71 @@
+"""Run an SSH session that offers only SFTP, and that can tell a client's ``close`` from asyncssh's own."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import asyncssh
+from asyncssh.packet import SSHPacket
+from asyncssh.sftp import SFTPServerHandler
+from asyncssh.stream import SSHServerStreamSession
+
+from workers.sftp.folder import UploadFolder
+
+_SFTP_VERSION: Final = 3
+"""The version of OpenSSH, which every client speaks."""
+
+
+class _Requests(SFTPServerHandler):
+    """Tells the folder when it is answering the client.
+
+    asyncssh closes the open files when a session ends, through the same method as a client. The channel's state does not show
+    which it is: if OpenSSH's ``sftp`` is killed, its ``ssh`` ends the input in good order and the channel stays open. Should
+    asyncssh stop calling this private method, every upload fails and none is sent by halves.
+    """
+
+    def __init__(
+        self, folder: UploadFolder, reader: asyncssh.SSHReader[bytes], writer: asyncssh.SSHWriter[bytes]
+    ) -> None:
+        super().__init__(folder, reader, writer, _SFTP_VERSION)
+        self._folder = folder
+
+    async def _process_packet(self, pkttype: int, pktid: int, packet: SSHPacket) -> None:
+        self._folder.is_answering = True
+        try:
+            await super()._process_packet(pkttype, pktid, packet)
+        finally:
+            self._folder.is_answering = False
+
+
+class SftpSession(SSHServerStreamSession[bytes]):
+    """A session without a shell or commands."""
+
+    def __init__(self, folder: UploadFolder) -> None:
+        super().__init__(None)
+        self._folder = folder
+
+    def subsystem_requested(self, subsystem: str) -> bool:
+        """Accept only SFTP."""
+        return subsystem == "sftp"
+
+    def session_started(self) -> None:
+        """Begin to answer requests."""
+        self._folder.connection.create_task(self._serve())
+
+    async def _serve(self) -> None:
+        channel = self._folder.channel
+        writer = _Answers(self, channel)
+        try:
+            await _Requests(self._folder, asyncssh.SSHReader(self, channel), writer).run()
+        finally:
+            self._folder.exit()
+            channel.close()
+
+
+class _Answers(asyncssh.SSHWriter[bytes]):
+    """Ends a session with the exit status 0. Without one, OpenSSH's ``scp`` reports a failure after a good upload."""
+
+    def close(self) -> None:
+        channel = self.channel
+        assert isinstance(channel, asyncssh.SSHServerChannel)
+        channel.exit(0)

@@ -1,0 +1,291 @@
+"""Keep uploads on disk until RabbitMQ has confirmed them.
+
+An upload is two files with a random name: ``ID.data`` has the bytes, and ``ID.json`` the sender and the client's file name.
+Writing ``ID.json`` is the commit. Bytes without it are from a broken upload, and are deleted at the next start.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import fcntl
+import os
+import shutil
+import uuid
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Final
+
+from pydantic import TypeAdapter, ValidationError
+
+from messages.errors import Misconfigured
+from messages.files.uploads import is_unfinished
+
+_COMPLETE_LATE: Final = timedelta(minutes=15)
+_UNFINISHED_LATE: Final = timedelta(days=1)
+_FILES_PER_USER_MAX: Final = 2000
+"""More than a chain with a file for each store sends in a night."""
+_OPEN_PER_USER_MAX: Final = 100
+"""Each open upload takes a file descriptor."""
+_DISK_RESERVE_BYTES: Final = 64 * 1024**2
+"""Stays free for the commits. Some clients ignore an error at ``close``, so the disk must not fill up just then."""
+_PIECES_MAX: Final = 1000
+"""Parts of a file that came before their turn. Clients have up to 64 writes under way."""
+
+
+@dataclass(frozen=True, slots=True)
+class Owner:
+    """An SFTP login, and the broker user that publishes its files."""
+
+    login: str
+    user: str
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """An upload that its client has closed. ``name`` is the client's, and may have patient data."""
+
+    id: str
+    owner: Owner
+    name: str = field(repr=False)
+    size_bytes: int
+    stored_at: datetime
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether it is to be sent. Otherwise it waits for its final name."""
+        return not is_unfinished(self.name)
+
+    def is_late(self, now: datetime) -> bool:
+        """Return whether it has waited so long that it needs a person."""
+        return now - self.stored_at >= (_COMPLETE_LATE if self.is_complete else _UNFINISHED_LATE)
+
+
+_RECORD: Final = TypeAdapter(Entry)
+
+
+@dataclass(slots=True, eq=False)
+class Upload:
+    """A file that a client is writing."""
+
+    id: str
+    owner: Owner
+    name: str = field(repr=False)
+    descriptor: int
+    size_bytes: int = 0
+    has_failed: bool = False
+    pieces: list[tuple[int, int]] = field(default_factory=list)
+    """The ranges that were written, merged and sorted."""
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether every write succeeded, and left no gap."""
+        return not self.has_failed and self.pieces in ([], [(0, self.size_bytes)])
+
+    def note_written(self, start: int, end: int) -> None:
+        """Add a range to those that were written."""
+        touching = [(start, end), *(piece for piece in self.pieces if piece[0] <= end and start <= piece[1])]
+        merged = (min(piece[0] for piece in touching), max(piece[1] for piece in touching))
+        self.pieces = sorted([merged, *(piece for piece in self.pieces if piece[0] > end or start > piece[1])])
+
+
+def entries_in(folder: Path) -> list[Entry]:
+    """Return the uploads in a spool, the oldest first. A server may be using it.
+
+    Raises:
+        Misconfigured: a record is damaged.
+    """
+    entries = []
+    for record in folder.iterdir():
+        try:
+            if record.suffix == ".json":
+                entries.append(_RECORD.validate_json(record.read_bytes()))
+        except FileNotFoundError:
+            continue  # It has just been sent.
+        except ValidationError:
+            raise Misconfigured(f"{record} is damaged. Move it and its .data file out of the spool.") from None
+    return sorted(entries, key=lambda entry: entry.stored_at)
+
+
+@contextmanager
+def opened_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> Iterator[Spool]:
+    """Provide the spool to this process alone, without the remains of broken uploads.
+
+    Raises:
+        Misconfigured: the folder cannot be used, or another process has it.
+    """
+    try:
+        folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder.mkdir(mode=0o700, exist_ok=True)
+        folder.chmod(0o700)
+        _sync(folder.parent)
+        lock = (folder / "lock").open("a")
+    except OSError as error:
+        raise Misconfigured(f"The folder {folder} (PMP_SFTP_SPOOL) cannot be used: {error.strerror}.") from None
+    with lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Misconfigured(f"Another process uses {folder} (PMP_SFTP_SPOOL). Each needs its own.") from None
+        for file in folder.glob("[0-9a-f]" * 32 + ".*"):
+            if file.suffix == ".new" or (file.suffix == ".data" and not file.with_suffix(".json").exists()):
+                file.unlink()
+        yield Spool(folder, bytes_max, now)
+
+
+class Spool:
+    """The uploads of all senders. One broker user may take half of the space, so that it cannot shut the others out."""
+
+    def __init__(self, folder: Path, bytes_max: int, now: Callable[[], datetime]) -> None:
+        self._folder = folder
+        self._bytes_max = bytes_max
+        self._now = now
+        self._entries = {entry.id: entry for entry in entries_in(folder)}
+        self._open: set[Upload] = set()
+        self._used_bytes = Counter[str]()
+        for entry in self._entries.values():
+            self._used_bytes[entry.owner.user] += entry.size_bytes
+        self.held: set[str] = set()
+        """The ids of temporary files whose client is still connected. Only that client may rename or replace them."""
+
+    def entries(self) -> list[Entry]:
+        """Return the uploads that were closed and not yet sent, the oldest first."""
+        return sorted(self._entries.values(), key=lambda entry: entry.stored_at)
+
+    def begin(self, owner: Owner, name: str) -> Upload:
+        """Open a new upload.
+
+        Raises:
+            OSError: there is no room.
+        """
+        open_count = sum(upload.owner.user == owner.user for upload in self._open)
+        kept_count = sum(entry.owner.user == owner.user for entry in self._entries.values())
+        if open_count >= _OPEN_PER_USER_MAX or kept_count >= _FILES_PER_USER_MAX:
+            raise OSError(errno.EDQUOT, "Too many of your files are open or waiting. Try again later.")
+        self._need_room(owner, 1)
+        upload_id = uuid.uuid4().hex
+        descriptor = os.open(self._data(upload_id), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        upload = Upload(upload_id, owner, name, descriptor)
+        self._open.add(upload)
+        return upload
+
+    def write(self, upload: Upload, offset: int, data: bytes) -> None:
+        """Write a part of an upload.
+
+        Raises:
+            OSError: there is no room, or the disk fails.
+        """
+        if not data:
+            return
+        if len(upload.pieces) >= _PIECES_MAX:
+            raise OSError(errno.EINVAL, "The file has too many gaps. Send it from its beginning.")
+        added_bytes = max(0, offset + len(data) - upload.size_bytes)
+        self._need_room(upload.owner, added_bytes)
+        upload.size_bytes += added_bytes
+        self._used_bytes[upload.owner.user] += added_bytes
+        if os.pwrite(upload.descriptor, data, offset) < len(data):
+            raise _full()
+        upload.note_written(offset, offset + len(data))
+
+    async def commit(self, upload: Upload) -> Entry:
+        """Make an upload survive a power failure, and close it."""
+        entry = Entry(upload.id, upload.owner, upload.name, upload.size_bytes, self._now())
+        await asyncio.to_thread(os.fsync, upload.descriptor)
+        await self._store(entry)
+        self._open.remove(upload)
+        os.close(upload.descriptor)
+        return entry
+
+    def abandon(self, upload: Upload) -> None:
+        """Delete an upload, unless it was committed."""
+        if upload in self._open:
+            self._open.remove(upload)
+            os.close(upload.descriptor)
+            self._delete(upload)
+
+    async def rename(self, entry: Entry, name: str) -> Entry:
+        """Give an upload another name, which survives a power failure."""
+        renamed = replace(entry, name=name, stored_at=self._now())
+        await self._store(renamed)
+        return renamed
+
+    def read(self, entry: Entry) -> bytes:
+        """Return the bytes of an upload.
+
+        Raises:
+            OSError: they cannot be read, or are not all there.
+        """
+        content = self._data(entry.id).read_bytes()
+        if len(content) != entry.size_bytes:
+            raise OSError(errno.EIO, "The file in the spool has changed its size.")
+        return content
+
+    def remove(self, entry: Entry) -> None:
+        """Delete an upload. If a crash brings it back, it is sent again with the same message id."""
+        if self._entries.pop(entry.id, None) is not None:
+            self._delete(entry)
+
+    def forget_removed(self) -> None:
+        """Forget the uploads whose record an operator has deleted."""
+        for entry in self.entries():
+            if not self._record(entry.id).exists():
+                self.remove(entry)
+
+    @property
+    def is_reported(self) -> bool:
+        """Whether operators were told of late uploads. It is kept on disk, so that a new process can take that back."""
+        return (self._folder / "reported").exists()
+
+    def note_reported(self, is_reported: bool) -> None:
+        """Store whether operators were told of late uploads."""
+        if is_reported:
+            (self._folder / "reported").touch()
+        else:
+            (self._folder / "reported").unlink(missing_ok=True)
+
+    async def _store(self, entry: Entry) -> None:
+        await asyncio.to_thread(self._write_record, entry)
+        self._entries[entry.id] = entry
+
+    def _write_record(self, entry: Entry) -> None:
+        draft = self._folder / f"{entry.id}.new"
+        draft.touch(mode=0o600)
+        draft.write_bytes(_RECORD.dump_json(entry))
+        _sync(draft)
+        draft.replace(self._record(entry.id))
+        _sync(self._folder)
+
+    def _delete(self, file: Entry | Upload) -> None:
+        self._used_bytes[file.owner.user] -= file.size_bytes
+        self._record(file.id).unlink(missing_ok=True)
+        self._data(file.id).unlink(missing_ok=True)
+
+    def _need_room(self, owner: Owner, size_bytes: int) -> None:
+        if (
+            self._used_bytes.total() + size_bytes > self._bytes_max
+            or self._used_bytes[owner.user] + size_bytes > self._bytes_max // 2
+            or shutil.disk_usage(self._folder).free - size_bytes < _DISK_RESERVE_BYTES
+        ):
+            raise _full()
+
+    def _data(self, upload_id: str) -> Path:
+        return self._folder / f"{upload_id}.data"
+
+    def _record(self, upload_id: str) -> Path:
+        return self._folder / f"{upload_id}.json"
+
+
+def _full() -> OSError:
+    return OSError(errno.ENOSPC, "The server has no room for this file now. Try again later.")
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
