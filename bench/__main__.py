@@ -25,6 +25,7 @@ from bench.load import FILE_QUEUE, RECORD_QUEUE
 from bench.mails import mails
 from bench.portal import portal
 from bench.stage import Stage
+from bench.switching import switching
 from bench.throttled import throttled
 from workers.broker.declare import declare
 from workers.broker.management import Management, vhost_of
@@ -47,12 +48,13 @@ FIGURES: Mapping[str, Figure] = {
     "day": day,
     "growth": growth,
     "console": console,
+    "switching": switching,
 }
-LONG = frozenset({"bodies", "console", "day", "growth", "throttled"})
+LONG = frozenset({"bodies", "console", "day", "growth", "switching", "throttled"})
 QUICK = Size(
     records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
     console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8,
-    mails=4_000, entrance_seconds=5,
+    mails=4_000, entrance_seconds=5, switching_fills=100_000, switching_accounts=1_000,
 )  # fmt: skip
 
 

@@ -47,6 +47,9 @@ class Size:
     large_files: int = 50
     mails: int = 20_000
     entrance_seconds: int = 60
+    switching_fills: int = 1_000_000
+    switching_accounts: int = 30_000
+    switching_pharmacies: int = 1_500
     projected: bool = False
     """Whether the projection runs during ``files``."""
 

@@ -47,7 +47,7 @@ class Stage:
         """Return the settings of a process."""
         return os.environ | {
             "PMP_AMQP_URL": self.amqp_url, "PMP_MANAGEMENT_URL": self.management_url, "PMP_STORE": str(store),
-            "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*"]}),
+            "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*", "import.*"]}),
             "PMP_SPEAKS_FOR": json.dumps({user(self.amqp_url): GROUPS}),
         }  # fmt: skip
 

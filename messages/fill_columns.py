@@ -9,14 +9,17 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import date
+from datetime import date, datetime
 from operator import itemgetter
 from types import MappingProxyType
 from typing import Final
 
 from messages.asap.dispensing import COMPOUND, NDC
+from messages.asap.escapes import ESCAPE, Escapes
+from messages.asap.stream import OLD_VERSION, CutRecord
 from messages.asap.table import table
-from messages.asap.values import Memo
+from messages.asap.values import Memo, iso_date
+from messages.files.text import UTF_8
 from messages.identifiers import NCPDP_LENGTH, NDC_DIGITS, is_digits
 from messages.record_layout import JSON_NAMES, VERSION
 from messages.typed import read_date
@@ -25,8 +28,10 @@ INGREDIENTS: Final = "ingredients"
 """The ingredients of a compound, as the JSON list that a record has."""
 EXEMPTION: Final = "exemption"
 """Why the fill need not have been reported (rule 43), if the register cannot tell."""
+EXTRACTED_AT: Final = "extracted_at"
+"""When the earlier system wrote the row. Refused records of ASAP files have it, so that they keep their place in the order."""
 AS_IS: Final = "as_is"
-"""With ``true``, short numbers and codes are what the pharmacy reported, and no spreadsheet has cut their zeros."""
+"""With ``true``, short numbers are what the pharmacy reported, and no spreadsheet has cut their zeros."""
 
 FIELDS: Mapping[str, str] = MappingProxyType(
     {column: field for field, column in JSON_NAMES.items() if not field.startswith("CDI")}
@@ -39,7 +44,13 @@ REQUIRED: Final = (
     "prescription_number", "filled_on", "fill_number", "quantity", "days_supply", "product_id", "patient.last_name",
     "patient.first_name", "patient.date_of_birth",
 )  # fmt: skip
-OPTIONAL: Final = (*(column for column in FIELDS if column not in REQUIRED), INGREDIENTS, EXEMPTION, AS_IS)
+OPTIONAL: Final = (
+    *(column for column in FIELDS if column not in REQUIRED),
+    INGREDIENTS,
+    EXEMPTION,
+    EXTRACTED_AT,
+    AS_IS,
+)
 COLUMNS: Final = (*REQUIRED, *OPTIONAL)
 STATUSES: Mapping[str, str] = MappingProxyType({"new": "00", "revise": "01", "void": "02"})
 
@@ -48,7 +59,6 @@ TERMINATOR: Final = "\n"
 
 _TABLE: Final = {field.name: field for fields in table(VERSION).values() for field in fields}
 DATES: Final = tuple(column for column, field in FIELDS.items() if _TABLE[field].type == "DT")
-_CODES: Final = tuple(column for column, field in FIELDS.items() if "01" in _TABLE[field].codes and field != "DSP01")
 _AT: Final = {column: place for place, column in enumerate(COLUMNS)}
 _CONTROLS: Final = dict.fromkeys((*range(32), 127), " ")
 _ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
@@ -71,7 +81,7 @@ class FillRows:
     def __init__(self, read_day: Callable[[str], date] = read_date, ndc_digits: int = NDC_DIGITS) -> None:
         self._read_day, self._ndc_digits = read_day, ndc_digits
         self._days = Memo(self._asap_day)
-        self._date_places, self._code_places = [_AT[name] for name in DATES], [_AT[name] for name in _CODES]
+        self._date_places = [_AT[name] for name in DATES]
         self._segments = {name: _picker(name) for name in ("PHA", "PAT", "DSP", "PRE", "AIR")}
 
     def text_of(self, row: Sequence[str]) -> str:
@@ -89,27 +99,23 @@ class FillRows:
         for place in self._date_places:
             if cells[place]:
                 cells[place] = self._days[cells[place]]
-        is_as_is = cells[_AT[AS_IS]].lower() == "true"
-        if not is_as_is:
-            for place in self._code_places:
-                if len(cells[place]) == 1:
-                    cells[place] = _code(cells[place])
+        if cells[_AT[AS_IS]].lower() != "true":
             self._check_numbers(cells)
         *texts, air = (
             f"{name}{SEPARATOR}{SEPARATOR.join(pick(cells)).rstrip(SEPARATOR)}" for name, pick in self._segments.items()
         )
         if ingredients:
-            texts += _ingredients(ingredients, is_as_is=is_as_is)
-        return TERMINATOR.join(texts if air == f"AIR{SEPARATOR}" else (*texts, air))
+            texts += _ingredients(ingredients)
+        text = TERMINATOR.join(texts if air == f"AIR{SEPARATOR}" else (*texts, air))
+        return text.replace(ESCAPE + SEPARATOR, f"{ESCAPE} {SEPARATOR}")  # in a cell, it escapes nothing
 
-    def alters(self, row: Sequence[str]) -> bool:
-        """Return whether a row needs ``as_is`` to be read as it is."""
-        cells = list(row)
-        cells[_AT[AS_IS]] = "true"
+    def needs_as_is(self, row: Sequence[str]) -> bool:
+        """Return whether a row has a number that looks as if a spreadsheet had damaged it."""
         try:
-            return self.text_of(row) != self.text_of(cells)
+            self.text_of(row)
         except WrongCell:
             return True
+        return False
 
     def _asap_day(self, text: str) -> str:
         """Return CCYYMMDD. What is no date stays, and the checks of the record judge it."""
@@ -123,7 +129,7 @@ class FillRows:
             if "E+" in cells[_AT[column]] and _ROUNDED.fullmatch(cells[_AT[column]]):
                 raise WrongCell(column, f"a spreadsheet has rounded this number. {_REMEDY}")
         product, zip_code, ncpdp = (cells[_AT[name]] for name in ("product_id", "patient.zip", "dispenser.ncpdp"))
-        if len(product) < self._ndc_digits and is_digits(product) and cells[_AT["product_qualifier"]] == NDC:
+        if len(product) < self._ndc_digits and is_digits(product) and cells[_AT["product_qualifier"]].zfill(2) == NDC:
             raise _lost_zeros("product_id")
         if len(zip_code) in _SHORT_ZIP_DIGITS and is_digits(zip_code) and _is_at_home(cells[_AT["patient.country"]]):
             raise _lost_zeros("patient.zip")
@@ -131,13 +137,32 @@ class FillRows:
             raise _lost_zeros("dispenser.ncpdp")
 
 
+def cells_in(record: CutRecord, extracted_at: datetime) -> list[str]:
+    """Return a record of an ASAP file as a row, in the order of ``COLUMNS``."""
+    header, separator, terminator = record.transaction
+    values: dict[str, str] = {}
+    ingredients = []
+    escapes = Escapes(separator, terminator)
+    for segment in escapes.hide(record.text.encode(), UTF_8).decode().split(terminator):
+        name, *texts = segment.split(separator)
+        given = {f"{name}{position:02}": escapes.meant(text).strip() for position, text in enumerate(texts, start=1)}
+        values = given | values
+        if name == "CDI":
+            ingredients.append({key: given[field] for key, field in INGREDIENT_FIELDS.items() if given.get(field)})
+    cells = {column: values.get(FIELDS.get(column, ""), "") for column in COLUMNS}
+    cells |= {column: iso_date(cells[column]) or cells[column] for column in DATES}
+    cells["status"] = next((word for word, code in STATUSES.items() if code == cells["status"]), cells["status"])
+    if header.version == OLD_VERSION and cells["partial_fill"].zfill(2) == "02":  # "not partial"
+        cells["partial_fill"] = "0"
+    cells[INGREDIENTS] = json.dumps(ingredients) if ingredients else ""
+    cells[EXTRACTED_AT] = extracted_at.isoformat()
+    if FillRows().needs_as_is(list(cells.values())):
+        cells[AS_IS] = "true"
+    return list(cells.values())
+
+
 def _picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]:
     return itemgetter(*(_AT.get(JSON_NAMES.get(field.name, ""), len(COLUMNS)) for field in table(VERSION)[segment]))
-
-
-def _code(text: str) -> str:
-    """Return a code with its leading zero. Unlike a number, it can mean nothing else."""
-    return text.zfill(2) if is_digits(text) else text
 
 
 def _is_at_home(country: str) -> bool:
@@ -148,7 +173,7 @@ def _lost_zeros(column: str) -> WrongCell:
     return WrongCell(column, f"has too few digits, so its leading zeros may be lost. {_REMEDY}")
 
 
-def _ingredients(cell: str, *, is_as_is: bool) -> Iterator[str]:
+def _ingredients(cell: str) -> Iterator[str]:
     wrong = WrongCell(INGREDIENTS, 'must be a JSON list like [{"product_id": "00406055262", "quantity": "2.5"}]')
     try:
         ingredients = json.loads(cell, parse_int=str, parse_float=str)
@@ -164,6 +189,4 @@ def _ingredients(cell: str, *, is_as_is: bool) -> Iterator[str]:
         values = {name: (given.get(name) or "").translate(_CONTROLS) for name in INGREDIENT_FIELDS}
         values["number"] = values["number"] or str(number)
         values["product_qualifier"] = values["product_qualifier"] or NDC
-        if not is_as_is:
-            values |= {name: _code(values[name]) for name in ("product_qualifier", "dosage_units", "schedule")}
         yield SEPARATOR.join(("CDI", *values.values())).rstrip(SEPARATOR)

@@ -90,8 +90,10 @@ class Fill(Shown):
     """One dispensed supply. The patient uses it from ``starts_on`` to ``ends_on``: an early refill waits for the earlier supply.
 
     ``mme_per_day`` is absent if the strength is unknown, and for all that is no opioid. ``marks`` may be ``late``,
-    ``not_reportable`` and ``exempt``. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be of any class.
-    ``mg_per_day`` is the dose of buprenorphine, which has no MME. ``days_early`` is what was left of the supply before.
+    ``not_reportable``, ``exempt`` and ``imported``. An imported fill may also have ``written_on_unknown`` (``written_on`` is then
+    the day filled) and ``days_supply_unknown``. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be
+    of any class. ``mg_per_day`` is the dose of buprenorphine, which has no MME.
+    ``days_early`` is what was left of the supply before.
     """
 
     no: int

@@ -10,6 +10,7 @@ from typing import Annotated, Any, ClassVar, Final, Literal, Self
 
 from pydantic import (
     Field,
+    StringConstraints,
     ValidationError,
     ValidationInfo,
     ValidatorFunctionWrapHandler,
@@ -44,6 +45,8 @@ from messages.registration import Applicant, MediaType, Sha256
 from messages.rights import allow
 
 ROWS_MAX: Final = 5000
+FILL_CHARS_MAX: Final = 30_000
+"""A compound of 99 ingredients has about 5,000."""
 INVITATIONS_MAX: Final = 10_000
 """A day's invitations are written in one transaction."""
 
@@ -279,3 +282,33 @@ class ImportReviews(TableBatch):
     )
 
     rows: Annotated[tuple[ImportedReview, ...], Items(ROWS_MAX, least=1)]
+
+
+class ImportFills(TableBatch):
+    """An import brings fills (rules 49, 130). What a pharmacy has sent here wins over them.
+
+    A row has the segments PHA, PAT, DSP, PRE, CDI and AIR of one fill. ``extracted_at`` orders extracts; without it, the time of
+    arrival does. ``exemptions`` is empty, or has an entry for each row.
+    """
+
+    can_refusal_lapse = False
+    sample = (
+        '{"version": "4.2", "separator": "*", "terminator": "~", "extracted_at": "2025-12-01T06:00:00Z", "rows": ["'
+        "PHA***FE1234563~PAT*******Example*Pat****1 Example Street**Hartford*CT*06103**19700131*F"
+        '~DSP*00*RX1*20210301*0*20210302*0*01*00093005801*30*15******04~PRE**AS1234563***Birch*Kim"]}'
+    )
+
+    version: Literal["4.1", "4.2", "4.2A", "4.2B", "5.0"]
+    separator: Annotated[str, StringConstraints(pattern=r"^[^A-Za-z0-9 \x00]$")]
+    terminator: Annotated[str, StringConstraints(pattern=r"^[^A-Za-z0-9 \x00]$")]
+    extracted_at: Moment | None = None
+    rows: Annotated[tuple[Annotated[str, StringConstraints(max_length=FILL_CHARS_MAX)], ...], Items(ROWS_MAX, least=1)]
+    exemptions: Annotated[tuple[Exempt | None, ...], Items(ROWS_MAX)] = ()
+
+    @model_validator(mode="after")
+    def _fits_together(self) -> Self:
+        if self.separator == self.terminator:
+            raise ValueError("separator and terminator must differ")
+        if self.exemptions and len(self.exemptions) != len(self.rows):
+            raise ValueError("exemptions needs an entry for each row")
+        return self

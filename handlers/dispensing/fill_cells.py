@@ -34,7 +34,7 @@ def cells_of(row: Row, registrant: Registrant | None) -> list[str]:
         for one in read_ingredients(row["original"])
     ]
     cells[INGREDIENTS] = json.dumps(ingredients) if ingredients else ""
-    if _READER.alters(list(cells.values())):
+    if _READER.needs_as_is(list(cells.values())):
         cells[AS_IS] = "true"
     return list(cells.values())
 

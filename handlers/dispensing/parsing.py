@@ -130,6 +130,14 @@ def runs_of(kept: Iterable[tuple[int, Status, Content, int, Detail]]) -> tuple[R
     return tuple(runs)
 
 
+def runs_in(records: Iterable[Record], *, received_on: str, created_at: str) -> Sequence[Run]:
+    """Return the records of a file in runs, whatever their faults."""
+    good = _Good(received_on, created_at)
+    for record in records:
+        good.add(record)
+    return good.runs
+
+
 class _Good:
     """Collect the good records of a file in runs."""
 

@@ -13,7 +13,9 @@ from handlers.history.people import Written, identity_key
 from handlers.history.supplies import Dispensed
 from handlers.reviews.namesakes import animal_in
 from handlers.reviews.supply import day_in, stated_schedules
+from messages.asap.values import iso_date
 from messages.history_report import Class, Fill, Identity, Pharmacy, Prescriber
+from store.dispensing.extracts import IMPORTED
 
 PAYMENTS: Final = MappingProxyType(
     {
@@ -59,7 +61,7 @@ def fill_of(
         unit=_UNITS.get(value("DSP11")) or (unit_of(product) if product else ""),
         days_supply=record.days_supply,
         payment=PAYMENTS.get(row["payment_type"], "Other"),
-        marks=tuple(mark.partition(":")[0] for mark in row["marks"].split()),
+        marks=_marks(one),
         drug=name,
         strength=strength,
         form=form,
@@ -74,6 +76,17 @@ def fill_of(
         is_sedative=any(drug.is_sedative for drug in one.drugs),
         is_unknown=supply.is_unknown,
     )
+
+
+def _marks(one: Dispensed) -> tuple[str, ...]:
+    """Return the stored marks. An imported fill also names the values that it lacks, because the report has stand-ins."""
+    marks = [mark.partition(":")[0] for mark in one.row["marks"].split()]
+    if IMPORTED in marks:
+        if not iso_date(one.original("DSP03")):
+            marks.append("written_on_unknown")
+        if not one.record.days_supply:
+            marks.append("days_supply_unknown")
+    return tuple(marks)
 
 
 def is_for_animal(one: Dispensed) -> bool:

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date
 
 from handlers.dispensing.originals import read_original
 from handlers.policy import Policy
-from handlers.reviews.clinical_alerts import alerts_of, switched_on
+from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of, counted_days, switched_on
 from handlers.reviews.namesakes import differing_in
 from handlers.reviews.patient_identity import PatientLookup
 from handlers.reviews.persons import known_under
+from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
 from store.dispensing.drugs import knowledge_of
+from store.dispensing.extracts import is_imported
 from store.reviews import supplies, treatments
 from store.reviews.alerts import Crossing
 from store.reviews.treatments import PatientRecord, RecordKey, Treatment, month_of
@@ -56,12 +58,39 @@ async def crossings_of(
         if (row := sent.get(one.key)) is not None:
             supply = supply_of(one, row["original"], read_original(row["original"]), known, reported_on(row))
             by_person[patient, persons.get(one.key, patient)].append(supply)
+    imported = {key for key, row in sent.items() if is_imported(row["said_at"])}
     return [
         Crossing(patient, alert.rule, alert.raised_on.isoformat(), prescriber)
         for (patient, _), found in by_person.items()
-        for alert in alerts_of(found, policy, date.fromisoformat(since[patient]) if since[patient] else date.min)
+        for alert in _new_alerts(found, imported, since[patient], policy)
         for prescriber in sorted(alert.prescribers)
     ]
+
+
+def _new_alerts(
+    found: Sequence[Supply], imported: Collection[RecordKey], since_on: str, policy: Policy
+) -> list[ClinicalAlert]:
+    """Return the alerts since a day, without those that imported fills alone caused: the earlier system has told of them.
+
+    Such an alert is raised on the first day on which a fill that was sent here counts, if the threshold is still crossed.
+    """
+    since = date.fromisoformat(since_on) if since_on else date.min
+    if not any(one.key in imported for one in found):
+        return alerts_of(found, policy, since)
+    own = [one for one in with_refills(found) if one.key not in imported]
+    alerts = []
+    for alert in alerts_of(found, policy) if own else ():
+        starts = [
+            (max(days[0], alert.raised_on), one.prescriber)
+            for one in own
+            if (days := counted_days(alert.rule, one, policy))
+            and days[0] <= alert.last_on
+            and alert.raised_on <= days[1]
+        ]
+        if starts and (raised_on := min(starts)[0]) >= since:
+            prescribers = alert.prescribers | {prescriber for day, prescriber in starts if day == raised_on}
+            alerts.append(ClinicalAlert(alert.rule, raised_on, prescribers, alert.last_on))
+    return alerts
 
 
 async def _persons_of(

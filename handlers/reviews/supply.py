@@ -16,6 +16,7 @@ from handlers.reviews.treatments import DAY, plus
 from messages.asap.values import canonical_quantity
 from store.contract import Row
 from store.dispensing.drugs import Drug, Knowledge
+from store.dispensing.extracts import real_time_of
 from store.reviews.treatments import PatientRecord, RecordKey
 
 SOLD_DAYS_MAX: Final = 90
@@ -157,7 +158,9 @@ def reported_on(row: Row) -> date:
     """
     if row["revision"] == 1:
         return date.fromisoformat(row["received_on"])
-    return date.fromisoformat(max(row["received_on"], row["said_at"][:10])) if row["said_at"] else date.max
+    return (
+        date.fromisoformat(max(row["received_on"], real_time_of(row["said_at"])[:10])) if row["said_at"] else date.max
+    )
 
 
 def _dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:

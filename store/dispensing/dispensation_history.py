@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import Final, Literal
 
 from store.contract import Row, Transaction, Value, as_text
+from store.dispensing.extracts import is_imported
 
 Status = Literal["new", "revise", "void"]
 _LAST: Final = 1 << 62  # greater than every row number
@@ -46,8 +47,8 @@ class RecordState:
         return self.version is not None and self.version.status != "void"
 
     def after(self, version: Version) -> RecordState:
-        """Return the state after one more version. A new record that is already active is a duplicate (rules 48 and 49)."""
-        if version.status == "new" and self.is_active:
+        """Return the state after one more version. A new record is a duplicate of an active one, unless that is imported."""
+        if version.status == "new" and self.version and self.is_active and not is_imported(self.version.said_at):
             return RecordState(self.version, max(self.confirmed, (version.said_at, version.seq)))
         return RecordState(version)
 

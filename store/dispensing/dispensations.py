@@ -11,6 +11,7 @@ from typing import NamedTuple
 from store.contract import Conflict, Row, Transaction, Value, as_text
 from store.dispensing import dispensation_history
 from store.dispensing.dispensation_history import RecordState, Status, Version
+from store.dispensing.extracts import is_imported
 
 _SLICE_ROWS = 5000  # rows in one statement: more need more memory, but are not faster
 
@@ -19,7 +20,7 @@ class Content(NamedTuple):
     """The content of one record, in the order of the table's columns. The first six columns identify it (rule 48).
 
     * ``said_at``: The time of the transaction (rule 49).
-    * ``marks``: What the programme found out: late, not_reportable or exempt:….
+    * ``marks``: What the programme found out: late, not_reportable or exempt:…, and imported.
     * ``ingredients``: The NDCs of a compound, separated by spaces. An ingredient without NDC is ``-``.
     """
 
@@ -89,7 +90,7 @@ class Counts:
 async def store_new(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int, counts: Counts) -> None:
     """Store new records of one dispenser (rules 48 and 49).
 
-    An active record is a duplicate. A voided one becomes active again.
+    An active record is a duplicate. A voided one becomes active again, and an imported one is replaced.
     """
     message = (seq,)
     for start in range(0, len(contents), _SLICE_ROWS):
@@ -109,6 +110,11 @@ class _Known:
     seq: int
     last_said: tuple[str, int]
     original: str
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether no pharmacy has sent a version of it."""
+        return is_imported(self.last_said[0])
 
     def is_before(self, content: Content, seq: int) -> bool:
         """Return whether the content is newer, by the time of its transaction and then by its message (rule 49)."""
@@ -130,7 +136,7 @@ async def _store_known(tx: Transaction, contents: Sequence[Content], *, now: dat
             )
             stored += not was_active
             records |= await _find(tx, [content])
-        elif known.is_active:
+        elif known.is_active and not known.is_imported:
             if known.seq != seq and known.original != content.original:
                 await dispensation_history.store_version(
                     tx, identity_of(content), _version(content, "new", seq), now=now, by_seq=known.seq
@@ -144,6 +150,42 @@ async def _store_known(tx: Transaction, contents: Sequence[Content], *, now: dat
     if confirmed:
         repeated = [[*identity, said_at, seq] for identity, said_at in confirmed.items()]
         await tx.run("dispensations.keep_confirmed", identities=json.dumps(repeated), superseded_at=as_text(now))
+        await tx.run("dispensations.confirm", identities=json.dumps(repeated))
+    return stored
+
+
+async def store_imported(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> int:
+    """Store the rows of an extract in their order, also voided ones. Return how many of them changed the store.
+
+    A row changes nothing if a pharmacy has sent a version of its record, or if a later extract has it (rule 49).
+    """
+    stored = await tx.insert_all("dispensations.insert", [(*content, seq) for content in contents])
+    if stored == len(contents):
+        return stored
+    records = await _find(tx, contents)
+    inserted = {identity for identity, known in records.items() if known.seq == seq}
+    confirmed: dict[Identity, str] = {}
+    for content in contents:
+        identity, is_active = content[:6], content.state == "active"
+        known = records[identity]
+        if identity in inserted:
+            inserted.remove(identity)
+        elif known.is_imported and known.is_before(content, seq):
+            is_same = is_active == known.is_active and (not is_active or known.original == content.original)
+            if is_same and content.said_at == known.last_said[0]:
+                continue
+            if is_same and is_active:  # so that an extract between the two changes nothing
+                confirmed[identity] = content.said_at
+                continue
+            confirmed.pop(identity, None)
+            if is_active:
+                await _replace(tx, content, "new", now=now, seq=seq)
+            else:
+                await _void(tx, identity_of(content), content.said_at, now=now, seq=seq)
+            records[identity] = _Known(is_active, seq, (content.said_at, seq), content.original)
+            stored += not is_same
+    if confirmed:
+        repeated = [[*identity, said_at, seq] for identity, said_at in confirmed.items()]
         await tx.run("dispensations.confirm", identities=json.dumps(repeated))
     return stored
 

@@ -8,6 +8,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from store.contract import Transaction
+from store.dispensing.extracts import is_imported
 
 
 class Registrant(NamedTuple):
@@ -51,10 +52,15 @@ async def update(tx: Transaction, given: Collection[tuple[Registrant, str, int]]
     changed = [
         (*one, said_at, seq)
         for number, (one, said_at, seq) in sorted(named.items())
-        if number not in known or (known[number][0] != one and known[number][1] <= said_at)
+        if number not in known or _replaces(one, said_at, *known[number])
     ]
     if changed:
         await tx.insert_all("registrants.put", changed)
+
+
+def _replaces(one: Registrant, said_at: str, known: Registrant, known_at: str) -> bool:
+    # Imported particulars get the newer time even if they are equal. Otherwise an extract in between would replace them.
+    return known_at <= said_at if known != one else is_imported(known_at) and known_at < said_at
 
 
 async def _known(tx: Transaction, numbers: Collection[str]) -> dict[str, tuple[Registrant, str]]:

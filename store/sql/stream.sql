@@ -77,7 +77,7 @@ WHERE seq > :after AND seq <= :upto AND also_key <> ''
 -- Messages on the page that may take effect later.
 SELECT seq FROM inbox
 WHERE seq > :after AND seq <= :upto AND state <> 'done' AND state IN ('waiting', 'dead')
-    AND (kind LIKE 'dispensation.%' OR kind LIKE 'review.%')
+    AND (kind LIKE 'dispensation.%' OR kind LIKE 'review.%' OR kind LIKE 'import.%')
 
 -- name: keep_late
 INSERT INTO projection_late (seq) VALUES (:seq) ON CONFLICT DO NOTHING

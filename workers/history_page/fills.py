@@ -8,7 +8,13 @@ from typing import Final
 from messages.history_report import Fill, HistoryReport
 from workers.history_page.wording import count, long, number, readable
 
-_MARKS: Final = {"late": "reported late", "not_reportable": "need not be reported"}
+_MARKS: Final = {
+    "late": "reported late",
+    "not_reportable": "need not be reported",
+    "imported": "from the earlier system",
+    "written_on_unknown": "date written unknown",
+    "days_supply_unknown": "days' supply unknown",
+}
 _PLAIN_ROUTES: Final = ("", "oral")
 _FORMS_WITH_ROUTE: Final = ("inject", "patch", "supposit", "lozenge", "film")
 

@@ -99,6 +99,7 @@ KINDS = {
     "import.accounts": SENDER,
     "import.delegates": SENDER,
     "import.dispensers": SENDER,
+    "import.fills": SENDER,
     "import.invitations": SENDER,
     "import.licenses": SENDER,
     "import.reviews": SENDER,

@@ -26,9 +26,9 @@ LIMITS: Final = ArchiveLimits(64 * 1024**3)
 """Six years of a large state's fills. Nothing is held in memory."""
 OWN_COLUMNS: Final = ("refused_file", "refused_line", "refused_reason")
 """What the file of refused rows adds. An import ignores these."""
-_BATCH_BYTES: Final = 800_000
+BATCH_BYTES: Final = 800_000
 """With one more row, this is still within the workers' limit for JSON."""
-_NOT_WHOLE: Final = (
+NOT_WHOLE: Final = (
     "The row has too many or too few cells, so they may be in the wrong columns. Compare it with the original line, "
     "and clear the cell behind this one"
 )
@@ -120,14 +120,14 @@ class SheetReader:
                     rows.append(row)
                     batch.origins.append(origin)
                     size += len(row.__pydantic_serializer__.to_json(row, exclude_none=True))
-                if len(rows) + len(batch.refused) >= self.batch_rows or size >= _BATCH_BYTES:
+                if len(rows) + len(batch.refused) >= self.batch_rows or size >= BATCH_BYTES:
                     yield self._filled(batch, rows, stream)
                     batch, rows, size = self._empty(file, layout.columns), [], 0
             yield self._filled(batch, rows, stream)
 
     def _row(self, reader: RowReader, columns: Sequence[Column], origin: Origin) -> BaseModel:
         if not origin.is_whole:
-            raise Invalid(_NOT_WHOLE, faults=(FieldFault("", "not_valid", _NOT_WHOLE),))
+            raise Invalid(NOT_WHOLE, faults=(FieldFault("", "not_valid", NOT_WHOLE),))
         row = reader.read(self.column_map.translated(columns, origin.cells))
         if faults := self.check(row):
             raise Invalid("The row does not fit.", faults=tuple(faults))

@@ -13,10 +13,12 @@ from handlers.switching.accounts import faults_of_account
 from messages.errors import FieldFault
 from messages.import_ import INVITATIONS_MAX, ImportInvitations, PlannedInvitations
 from messages.sheets import tables
+from messages.sheets.cells import Calendar
 from messages.sheets.sheet import Sheet
-from workers.cli.app import AsJson, Seconds, Why, broker_url, site_settings
+from workers.cli.app import AsJson, Seconds, Why, WrongUse, broker_url, site_settings
 from workers.cli.files import APP_ID
 from workers.cli.importing.batches import SheetReader, load_column_map
+from workers.cli.importing.fills import FILLS, FillReader, moment_of
 from workers.cli.importing.run import Options, run_import, start_of
 from workers.cli.importing.sending import ask
 from workers.cli.output import print_json, say
@@ -53,6 +55,27 @@ async def accounts(*files: Files, options: Options) -> int:
 async def delegates(*files: Files, options: Options) -> int:
     """Import the links of delegates to their supervisors."""
     return await _import(tables.DELEGATES, files, options, site_settings())
+
+
+@app.command(sort_key=5)
+async def fills(
+    *files: Annotated[Path, Parameter(help="ASAP, CSV or Excel files. They may be in a ZIP or gzip archive.")],
+    extracted_at: Annotated[
+        str | None,
+        Parameter(help="When the files were made, like 2026-01-31T18:00. Default: the ASAP header, or else now."),
+    ] = None,
+    options: Options,
+) -> int:
+    """Import fills. What a pharmacy has sent here wins over them, and a later extract wins over an earlier one."""
+    settings = site_settings()
+    try:
+        made_at = None if extracted_at is None else moment_of(extracted_at, Calendar(zone=settings.programme.zone))
+    except ValueError as error:
+        raise WrongUse(f"--extracted-at {error}.") from None
+    reader = FillReader(load_column_map(options.columns, FILLS), settings.programme, made_at, options.dry_run)
+    return await run_import(
+        FILLS.name, files, options, settings, check_header=reader.check_header, batches=reader.batches
+    )
 
 
 @app.command(sort_key=6)

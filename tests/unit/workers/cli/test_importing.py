@@ -21,6 +21,7 @@ from messages.errors import BrokerAway, Malformed, NotAuthorised
 from messages.message import GROUPS
 from messages.sheets.column_map import ColumnMap
 from messages.sheets.tables import ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS
+from store.operations import overview
 from tests.helpers.people import OFFICER, own_numbers
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher, Portal, portal_in
@@ -309,3 +310,19 @@ def test_an_import_reads_what_an_export_writes(tmp_path, sheet):
     assert not any(cell.startswith("=") for cell in cells.values())
     (batch,) = SheetReader(sheet, ColumnMap(), UTC).batches(spreadsheet(tmp_path / "out.csv", [cells]))
     assert batch.message.model_dump() == message.model_dump()
+
+
+async def test_fills_send_nothing_and_the_proof_covers_them(state):
+    fill = {
+        "dispenser.dea": "AB1234563", "prescription_number": "RX1", "written_on": "3/1/2021", "filled_on": "3/2/2021",
+        "fill_number": "0", "quantity": "30", "days_supply": "15", "product_id": "00093005801",
+        "patient.last_name": "Example", "patient.first_name": "Pat", "patient.date_of_birth": "1970-01-31",
+    }  # fmt: skip
+    rows = [fill, fill | {"quantity": "0"}]
+    for counts in ((1, 0), (0, 1)):
+        stored, repeated, reasons = await state.imports("fills", rows)
+        assert ((stored, repeated), columns_of(reasons)) == (counts, {3: "quantity"})
+    assert state.rows("SELECT name FROM outbox WHERE channel IN ('mail', 'event')") == []
+    assert state.rows("SELECT count(*) FROM audit WHERE act = 'import.fills'") != [(0,)]
+    store = state.portal.processor.store
+    assert (await store.read(overview.reconcile)).is_clean

@@ -1,0 +1,199 @@
+"""Store the fills of an earlier system (rules 49, 130).
+
+Nobody can correct an old fill, so a row is refused only if it cannot be identified or shown. Its other faults are warnings.
+A fill that is imported is never late, opens no error, covers no day of reporting, and sends nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from types import MappingProxyType
+from typing import Final
+
+from handlers.context import HandlerContext, PrepareContext
+from handlers.dispensing.parsing import Run, runs_in
+from handlers.dispensing.register_checks import EXEMPT, LATE, RegisterChecks, Source, load_register_checks
+from handlers.outcomes import Outcome
+from handlers.policy import Policy
+from handlers.registry import handles
+from handlers.switching.tally import RowRefused, Tally
+from messages.asap.blocks import read_pharmacy
+from messages.asap.escapes import ESCAPE, Escapes
+from messages.asap.faults import Ledger
+from messages.asap.frame import Frame
+from messages.asap.records import RecordReader
+from messages.asap.severities import CheckRules
+from messages.asap.stream import OLD_VERSION
+from messages.asap.values import NUMBER_MAX, Memo, Pharmacy, Record
+from messages.files.text import UTF_8
+from messages.import_ import ImportFills, RefusedRow
+from messages.record_layout import JSON_NAMES
+from store.dispensing import dispensations, registrants
+from store.dispensing.dispensations import Content, with_marks
+from store.dispensing.extracts import IMPORTED, said_at_of
+from store.dispensing.registrants import registrant_of
+
+_MUST_BE: Mapping[str, str] = MappingProxyType(
+    {
+        "DSP01": "must be new, revise or void",
+        "DSP02": f"must have 1 to {NUMBER_MAX} characters on one line",
+        "DSP05": "must be a real day that is not in the future, like 2021-01-31 or in the date_format of --columns",
+        "DSP06": "must be a whole number from 0 to 99",
+        "DSP09": "must be a number above zero, like 30 or 2.5",
+        "DSP13": "must be empty, or a whole number from 0 to 99",
+    }
+)
+"""The fields that identify a record (rule 48), and its status."""
+_NOT_PARTIAL: Final = 2
+"""DSP13 of a whole fill in ASAP 4.1. Later versions count the partial fills instead."""
+_REDEFINED: Final = frozenset({"DSP18", "DSP19"})
+"""These fields meant something else in ASAP 4.1."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReadFills:
+    """A batch that is read and checked. The ``lines`` of a run are places in the batch."""
+
+    said_at: str
+    pharmacies: Sequence[Pharmacy]
+    runs: Sequence[Run]
+    refused: Sequence[RefusedRow]
+
+
+def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills:
+    """Read and check a batch. This needs no store."""
+    rules = CheckRules(today=policy.local_date(now), ndc_digits=policy.ndc_digits, faults_listed=0)
+    said_at = said_at_of(min(message.extracted_at or now, now))
+    reader = _RowReader(message, rules)
+    runs = runs_in(reader.records(), received_on=rules.today.isoformat(), created_at=said_at)
+    return ReadFills(said_at, reader.pharmacies, runs, reader.refused)
+
+
+class _RowReader:
+    """Read the rows of a batch with the checks of a file."""
+
+    def __init__(self, message: ImportFills, rules: CheckRules) -> None:
+        self._message, self._ledger = message, Ledger(rules)
+        self._is_old = message.version == OLD_VERSION
+        frame = Frame(b"", 0, 0, 0, message.separator, message.terminator, UTF_8)
+        self._reader = RecordReader(frame, "4.2" if self._is_old else message.version, rules, self._ledger)
+        self._escapes = Escapes(message.separator, message.terminator)
+        self._starts = [f"{name}{message.separator}" for name in ("PHA", "PAT", "DSP")]
+        self._pharmacy_of = Memo(self._read_pharmacy)
+        self.pharmacies: list[Pharmacy] = []
+        self.refused: list[RefusedRow] = []
+
+    def records(self) -> Iterator[Record]:
+        """Yield the records that can be stored, and note the others."""
+        for place, text in enumerate(self._message.rows):
+            try:
+                yield self._record(text, place)
+            except RowRefused as refusal:
+                self.refused.append(RefusedRow(row=place, field=refusal.field, text=refusal.text))
+
+    def _record(self, text: str, place: int) -> Record:
+        hidden = self._escapes.hide(text.encode(), UTF_8).decode() if ESCAPE in text else text
+        pieces = hidden.split(self._message.terminator)
+        if [piece[:4] for piece in pieces[:3]] != self._starts or "\0" in text:
+            raise RowRefused("", "The row must begin with the segments PHA, PAT and DSP, and have no zero byte")
+        pre, air, cdi = "", "", []
+        for piece in pieces[3:]:
+            name = piece[:3]
+            if name == "PRE" and not pre:
+                pre = piece
+            elif name == "AIR" and not air:
+                air = piece
+            elif name == "CDI":
+                cdi.append(piece)
+            else:
+                raise RowRefused("", "After DSP, a row may have only one PRE, one AIR, and CDI")
+        patient = self._reader.patient(pieces[1], place)
+        record = self._reader.record(
+            self._pharmacy_of[pieces[0]], patient, (pieces[2], pre or f"PRE{self._message.separator}", cdi, air), place
+        )
+        if self._is_old:
+            record = _as_of_today(record)
+        if not record.is_valid or patient.is_zero:
+            _check_usable(record, is_zero=patient.is_zero)
+        return record if record.written_on else record._replace(written_on=record.filled_on)
+
+    def _read_pharmacy(self, text: str) -> Pharmacy:
+        pha = self._reader.segments["PHA"].read_plain(text)
+        pharmacy = read_pharmacy(pha, self._reader.checks.pharmacy(pha), len(self.pharmacies), 0, self._ledger)
+        self.pharmacies.append(pharmacy)
+        return pharmacy
+
+
+def _as_of_today(record: Record) -> Record:
+    """Return a record of ASAP 4.1 with the meanings of later versions."""
+    return record._replace(
+        partial_fill=0 if record.partial_fill == _NOT_PARTIAL else record.partial_fill,
+        faults=tuple(fault for fault in record.faults if fault.field not in _REDEFINED),
+    )
+
+
+def _check_usable(record: Record, *, is_zero: bool) -> None:
+    """Refuse a record that cannot be identified, or that no search for a patient could find."""
+    if not 0 < len(record.dispenser) <= NUMBER_MAX:
+        raise RowRefused(JSON_NAMES["PHA03"], "a fill needs the pharmacy's DEA number, NPI or NCPDP number")
+    for fault in record.faults:
+        if fault.severity == "error" and fault.field in _MUST_BE and (fault.field != "DSP01" or record.dsp[1].strip()):
+            raise RowRefused(JSON_NAMES[fault.field], _MUST_BE[fault.field])
+    if is_zero:
+        raise RowRefused(JSON_NAMES["PAT07"], "this is a zero report, and no fill")
+    if record.status == "void":
+        return
+    if not record.pat[7].strip():
+        raise RowRefused(JSON_NAMES["PAT07"], "is missing")
+    if not record.born_on:
+        raise RowRefused(JSON_NAMES["PAT18"], "must be a real day, like 1980-01-31 or in the date_format of --columns")
+
+
+def prepare_fills(message: ImportFills, context: PrepareContext) -> ReadFills:
+    """Read and check the rows before any lock is taken."""
+    return read_fills(message, context.received_at, context.programme.policy)
+
+
+@handles(ImportFills, bulk=True, prepare=prepare_fills)
+async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ReadFills]]) -> list[Outcome]:
+    """Store the fills of each batch, and how to reach their pharmacies."""
+    return [await _store(context) for context in contexts]
+
+
+async def _store(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
+    read = context.prepared
+    numbers = [(one.dea, one.npi, one.ncpdp) for one in read.pharmacies]
+    checks = await load_register_checks(
+        context.tx,
+        {number for some in numbers for number in some if number},
+        {product for run in read.runs for content in run.contents for product in content.products},
+        today=context.received_on,
+        programme=context.programme,
+    )
+    sources = [
+        checks.source(some, one.fields[14] if len(one.fields) > 14 else "", context.envelope.sender)
+        for some, one in zip(numbers, read.pharmacies, strict=True)
+    ]
+    exemptions = context.message.exemptions
+    contents = [one for run in read.runs for one in _marked(run, checks, sources[run.pharmacy], exemptions)]
+    stored = await dispensations.store_imported(context.tx, contents, now=context.now, seq=context.seq)
+    named = [read.pharmacies[place] for place in sorted({run.pharmacy for run in read.runs})]
+    await registrants.update(context.tx, [(registrant_of(one.fields), read.said_at, context.seq) for one in named])
+    return Tally(stored, len(contents) - stored, list(read.refused)).done(context)
+
+
+def _marked(run: Run, checks: RegisterChecks, source: Source, exemptions: Sequence[str | None]) -> Iterator[Content]:
+    """Yield the contents with the marks and warnings of daily work, except those of a late report (check R31)."""
+    for content, place, detail in zip(run.contents, run.lines, run.details, strict=True):
+        if run.status == "void":
+            yield content._replace(state="voided", marks=IMPORTED)
+            continue
+        mark, findings = checks.record(content, detail, source, is_new=False)  # only new records get check R31
+        if exemptions and (exemption := exemptions[place]):
+            mark = EXEMPT + exemption
+        warnings = content.warnings
+        if findings:
+            warnings = " ".join((warnings, *(one.check.partition(".")[0] for one in findings))).strip()
+        yield with_marks(content, f"{IMPORTED} {mark}" if mark and mark != LATE else IMPORTED, warnings)

@@ -1,0 +1,386 @@
+"""Imported fills: what is stored, what is refused, and who wins. On both stores."""
+
+from __future__ import annotations
+
+import csv
+import gzip
+import io
+import json
+import random
+import zipfile
+from dataclasses import replace
+from datetime import UTC, date, datetime, timedelta
+
+import pytest
+from openpyxl import Workbook
+
+from handlers.dispensing.fill_cells import cells_of
+from handlers.policy import Policy
+from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
+from messages.dispenser import DispenserRegistered
+from messages.errors import Malformed
+from messages.files.formulas import escaped
+from messages.fill_columns import COLUMNS
+from messages.history import Animal
+from messages.import_ import ImportedRows, ImportFills
+from messages.sheets.column_map import ColumnMap
+from store.dispensing import registrants
+from tests.helpers import asap_files, records
+from tests.helpers.asap_writer import Style, write_transaction, write_void, write_zero_report
+from tests.helpers.databases import rows, sqlite_store
+from tests.helpers.histories import OFFICE, Office
+from tests.helpers.people import PRESCRIBER, open_account
+from tests.helpers.records import BENZODIAZEPINE, OPIOID, bring, know_drugs
+from workers.cli.importing.fills import FillReader
+from workers.cli.importing.refused import RefusedRows
+
+MADE = datetime(2026, 6, 10, 12, tzinfo=UTC)
+HOUR = timedelta(hours=1)
+HEADER = (
+    "dispenser.dea,prescription_number,written_on,filled_on,fill_number,quantity,days_supply,product_id,"
+    "patient.last_name,patient.first_name,patient.date_of_birth,patient.gender,patient.zip,prescriber.dea,payment_type"
+)
+ROW = "BX1234563,RX1,5/1/2026,5/2/2026,0,30,15,00093005801,Alder,Robin,2/14/1980,F,06103,AS1234563,4"
+
+
+def fill(number="RX1", ingredients=(), **changes):
+    days = {"DSP03": "20260501", "DSP05": "20260502", "DSP17": "20260503"}
+    return asap_files.record(days | {"DSP02": number} | changes, ingredients)
+
+
+def asap(*fills, made=MADE, number="OLD", version="4.2", pharmacy=asap_files.PHARMACY, **more):
+    return write_transaction(version, number, made.astimezone(Policy().zone), [(pharmacy, fills)], **more)
+
+
+class Switch:
+    """Reads files as the command does, and hands their batches to the handler."""
+
+    def __init__(self, store, folder, programme=OFFICE):
+        self.store, self.folder, self.office = store, folder, Office(store, programme)
+        self.refused = RefusedRows(folder, "fills")
+
+    async def imports(self, content, column_map=None, **options):
+        """Return how many rows were stored and repeated, and the line and column of each refusal."""
+        file = self.folder / "extract"
+        file.write_bytes(content.encode() if isinstance(content, str) else content)
+        reader = FillReader(column_map or ColumnMap(), Policy(), **options)
+        reader.check_header(file)
+        stored, repeated, refused = 0, 0, []
+        for batch in reader.batches(file):
+            wrong = list(batch.refused)
+            if batch.message:
+                result = ImportedRows.model_validate((await self.office.send(batch.message)).result)
+                stored, repeated = stored + result.stored, repeated + result.repeated
+                wrong += [(batch.origins[one.row], batch.reason(one.field, one.text)) for one in result.refused]
+            self.refused.add(batch, wrong)
+            refused += [(origin.line, reason.partition(":")[0]) for origin, reason in wrong]
+        return stored, repeated, sorted(refused)
+
+    async def sends(self, body):
+        return await self.office.send(DispensationFileSubmitted(body=body))
+
+    async def fills(self, columns):
+        return await rows(self.store, f"SELECT {columns} FROM dispensations ORDER BY prescription_number")
+
+
+@pytest.fixture
+async def switch(store, tmp_path):
+    await know_drugs(store)
+    return Switch(store, tmp_path)
+
+
+@pytest.fixture
+async def on_sqlite(tmp_path):
+    async with sqlite_store(tmp_path / "one.db") as store:
+        await know_drugs(store)
+        yield Switch(store, tmp_path)
+
+
+async def test_old_fills_of_an_unknown_pharmacy_are_stored_without_duties(switch):
+    other = {"dea": "FE1234563", "name": "Other", "dispenser_kind": "pharmacy", "contact_email": "p@example.org"}
+    await switch.office.send(DispenserRegistered(**other))
+    covered = await rows(switch.store, "SELECT covered_to FROM dispensers")
+    faulty = fill("RX2", PRE02="AS1234567", PAT12="", DSP03="", DSP04="x", DSP10="0")
+    body = asap(fill(), faulty) + asap(fill("RX3"), pharmacy={"PHA03": "FE1234563"})
+    assert await switch.imports(body) == (3, 0, [])
+    assert await switch.fills("marks, warnings, written_on") == [
+        ("imported", "", "2026-05-01"), ("imported", "R14 R14 R08 R12 R17", "2026-05-02"), ("imported", "", "2026-05-01"),
+    ]  # fmt: skip
+    assert (await switch.fills("original"))[0] == ("~".join(asap_files.segments(body)[3:7]),)
+    assert await rows(switch.store, "SELECT covered_to FROM dispensers") == covered
+    for table in ("submissions", "open_errors"):
+        assert await rows(switch.store, f"SELECT count(*) FROM {table}") == [(0,)]
+    assert await switch.imports(body) == (0, 3, [])
+
+
+async def test_a_report_says_what_an_imported_fill_lacks(on_sqlite):
+    await open_account(on_sqlite.store, "ADA", PRESCRIBER, dea="AS1234563")
+    await on_sqlite.imports(asap(fill(DSP03="", DSP10="")))
+    await on_sqlite.office.read_all()
+    (shown,) = (await on_sqlite.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report.fills
+    assert (shown.marks, shown.mme_per_day) == (("imported", "written_on_unknown", "days_supply_unknown"), None)
+
+
+async def test_refused_records_can_be_corrected_and_keep_their_place_in_the_order(on_sqlite):
+    wrong = [
+        ("DSP01", "09", "status"), ("DSP02", "", "prescription_number"), ("DSP05", "20260231", "filled_on"),
+        ("DSP05", "20910101", "filled_on"), ("DSP06", "", "fill_number"), ("DSP09", "0", "quantity"),
+        ("DSP13", "x", "partial_fill"), ("PAT07", "", "patient.last_name"),
+    ]  # fmt: skip
+    fills = [fill(**{field: value}) for field, value, _ in wrong]
+    stored, _, refused = await on_sqlite.imports(asap(*fills, fill("A", PAT18="19809999"), fill("B", PAT18="19809999")))
+    assert (stored, [column for _, column in refused]) == (0, [one[2] for one in wrong] + ["patient.date_of_birth"] * 2)
+    assert [line for line, _ in refused[:2]] == [5, 9]
+    await on_sqlite.imports(asap(fill("B", DSP01="02"), made=MADE + HOUR))
+    corrected = on_sqlite.refused.files[0].read_bytes().replace(b"19809999", b"1980-02-14")
+    assert (await on_sqlite.imports(corrected))[:2] == (1, 1)
+    assert await on_sqlite.fills("prescription_number, state") == [("A", "active"), ("B", "voided")]
+
+
+async def test_in_asap_4_1_a_partial_fill_is_01_and_a_whole_one_02(on_sqlite):
+    body = asap(fill("A", DSP13="01"), fill("B", DSP13="02", DSP18="1049221")).replace(b"TH*4.2*", b"TH*4.1*")
+    assert await on_sqlite.imports(body) == (2, 0, [])
+    assert await on_sqlite.fills("partial_fill, warnings") == [(1, ""), (0, "")]
+    assert (await on_sqlite.sends(body)).code == "file_failed"
+
+
+def zipped(*bodies):
+    out = io.BytesIO()
+    with zipfile.ZipFile(out, "w") as archive:
+        for no, body in enumerate(bodies):
+            archive.writestr(f"{no}.dat", body)
+    return out.getvalue()
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        lambda body: body.decode().encode("utf-16"),
+        lambda body: body.decode().encode("utf-8-sig") + b"\x1a",
+        lambda body: body.decode().encode("cp1252"),
+        lambda body: body.replace(b"\r\n", b"").replace(b"~", b"\\"),
+        lambda body: body.replace(b"~\r\n", b"~").replace(b"~", b"\n"),
+        gzip.compress,
+        lambda body: zipped(body, asap_zero_report()),
+    ],
+)
+def test_every_form_of_a_long_file_gives_the_same_records(form, tmp_path):
+    body = asap(*(fill(f"RX{no}", PAT07="Muñoz") for no in range(400)))  # longer than one block
+    (tmp_path / "file").write_bytes(form(body))
+    (batch,) = FillReader(ColumnMap(), Policy()).batches(tmp_path / "file")
+    parts = asap_files.segments(body)
+    assert [row.split(batch.message.terminator) for row in batch.message.rows] == [
+        [parts[2], *parts[at : at + 4]] for at in range(3, 1603, 4)
+    ]
+
+
+def asap_zero_report():
+    return write_zero_report(
+        "4.2", "Z", MADE, asap_files.PHARMACY, begins_on=date(2026, 6, 1), ends_on=date(2026, 6, 2)
+    )
+
+
+@pytest.mark.parametrize(
+    ("body", "cause"),
+    [
+        (asap(fill())[:-60], "cut off"),
+        (asap(fill(), file_type="T"), "test file"),
+        (write_void("4.2", "OLD", MADE), "withdraws a whole file"),
+        (asap(fill()).replace(b"TH*4.2*", b"TH*3.0*"), "TH01 must be"),
+        (zipped(asap(fill()), HEADER), "1.dat: Its first segment"),
+        (asap(fill())[:150] + b"x" * 200_000, "terminator missing"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+async def test_a_file_that_cannot_be_used_says_why(on_sqlite, body, cause):
+    with pytest.raises(Malformed, match=cause):
+        await on_sqlite.imports(body)
+    assert await on_sqlite.fills("state") == []
+
+
+async def test_a_terminator_in_a_value_keeps_only_its_record_out(on_sqlite):
+    body = asap(fill("A", PAT12="1 ELM"), fill("B", PRE05="BIRCH"), fill("C", PAT12="2"))
+    body = body.replace(b"1 ELM", b"1~ELM").replace(b"BIRCH", b"BIR~CH").replace(b"*2**Hart", b"*2^*3 OAK**Hart")
+    stored, _, refused = await on_sqlite.imports(body)
+    assert (stored, len(refused)) == (1, 2)
+    assert await on_sqlite.fills("prescription_number, patient_zip") == [("C", "06103")]
+
+
+async def test_a_missing_terminator_gives_no_fill_to_the_wrong_patient(on_sqlite):
+    parts = asap_files.segments(asap(fill("A"), fill("B", PAT07="Other"), fill("C"), fill("D")))
+    parts[11:13] = ["".join(parts[11:13])]  # PAT and DSP of C
+    parts[6:8] = ["".join(parts[6:8])]  # AIR of A and PAT of B
+    stored, _, refused = await on_sqlite.imports(asap_files.joined(parts).replace(b"~IS", b"~~IS"))
+    assert (stored, len(refused)) == (2, 2)
+    assert await on_sqlite.fills("prescription_number") == [("A",), ("D",)]
+
+
+async def test_a_workbook_and_a_vendors_table_give_the_same_fill(on_sqlite):
+    book, out = Workbook(), io.BytesIO()
+    book.active.append(HEADER.split(","))
+    book.active.append(["BX1234563", "RX1", date(2026, 5, 1), date(2026, 5, 2), 0, 30, 15, OPIOID, "Alder", "Robin",
+                        date(1980, 2, 14), "F", "06103", "AS1234563", 4])  # fmt: skip
+    book.save(out)
+    assert await on_sqlite.imports(out.getvalue()) == (1, 0, [])
+    vendors = ColumnMap(
+        "%d.%m.%Y", {"patient.last_name": "Surname"}, {"patient.gender": {"female": "F"}}, {"fill_number": "0"}
+    )
+    header = HEADER.replace("patient.last_name", "SURNAME").replace("fill_number,", "")
+    row = "BX1234563,RX1,01.05.2026,02.05.2026,30,15,00093005801,Alder,Robin,14.02.1980,Female,06103,AS1234563,4"
+    assert await on_sqlite.imports(f"{header}\n{row}\n".replace(",", "|"), vendors) == (0, 1, [])
+    assert await on_sqlite.fills("filled_on, patient_born_on, payment_type") == [("2026-05-02", "1980-02-14", "04")]
+
+
+async def test_damage_by_a_spreadsheet_is_named_and_a_dry_run_finds_the_same(on_sqlite):
+    damaged = [
+        (OPIOID, "93005801"),
+        (OPIOID, "9.3E+07"),
+        ("06103", "6103"),
+        ("2/14/1980", "2/14/80"),
+        ("Alder", "Al,der"),
+    ]
+    table = "\n".join(
+        [f"{HEADER},as_is", *(f"{ROW.replace(*one)}," for one in damaged), f"{ROW.replace('06103', '6103')},true"]
+    )
+    stored, _, refused = await on_sqlite.imports(table.replace("4,\n", "4,no\n"))
+    assert [column[:21] for _, column in refused] == [
+        "product_id", "product_id", "patient.zip", "patient.date_of_birth", "The row has too many ",
+    ]  # fmt: skip
+    (batch,) = FillReader(ColumnMap(), Policy(), checks_rows=True).batches(on_sqlite.folder / "extract")
+    assert (stored, len(batch.origins), len(batch.refused)) == (1, 1, 5)
+
+
+async def test_a_row_that_is_no_record_is_refused_alone(switch):
+    good = "~".join(asap_files.segments(asap(fill()))[2:7])
+    texts = ("", "PHA*~PAT*~DSP*", f"{good}~PRE*1", good.replace("Alder", "Al\0der"), good)
+    outcome = await switch.office.send(ImportFills(version="4.2", separator="*", terminator="~", rows=texts))
+    assert (outcome.result["stored"], [one["row"] for one in outcome.result["refused"]]) == (1, [0, 1, 2, 3])
+
+
+def expected_of(said):
+    """Apply rule 49 by its words: the pharmacy's transactions in their order, or else the last extract."""
+    own = sorted(one for one in said if not one[1])
+    days = None
+    for _, _, status, supply in own or [max(said)]:
+        if status == "02":
+            days = None
+        elif status == "01" or days is None:
+            days = supply
+    return days, not own
+
+
+async def test_the_pharmacy_wins_and_then_the_later_extract_in_any_order(switch):
+    """Each of 150 fills is new, revised or void in some of eight transactions, which come in another order for each fifty."""
+    chance, said = random.Random(49), {}
+    for turn in range(3):
+        transactions = []
+        for hour in chance.sample(range(8), 8):
+            is_extract = chance.random() < 0.6
+            some = {
+                f"RX{turn}-{no:02}": (
+                    hour,
+                    is_extract,
+                    chance.choice(("00", "00", "01", "02")),
+                    chance.choice((10, 20, 30)),
+                )
+                for no in range(50)
+                if chance.random() < 0.4
+            }
+            for number, one in some.items():
+                said.setdefault(number, []).append(one)
+            fills = (fill(number, DSP01=one[2], DSP10=str(one[3])) for number, one in some.items())
+            transactions.append((is_extract, asap(*fills, made=MADE + hour * HOUR, number=f"T{turn}{hour}")))
+        again = [one for one in transactions if one[0]][:2]
+        for is_extract, body in transactions + again:
+            await (switch.imports(body) if is_extract else switch.sends(body))
+    found = await switch.fills("prescription_number, state, days_supply, marks")
+    assert {number: days if state == "active" else None for number, state, days, _ in found} == {
+        number: expected_of(versions)[0] for number, versions in said.items()
+    }
+    active = {number: marks == "imported" for number, state, _, marks in found if state == "active"}
+    assert active == {number: expected_of(said[number])[1] for number in active}
+    assert set(active.values()) == {True, False}
+
+
+async def test_one_extract_may_revise_and_void_its_own_fills(switch):
+    fills = [fill("A"), fill("B"), fill("A", DSP01="01", DSP10="20"), fill("B", DSP01="02"), fill("C"), fill("C")]
+    assert await switch.imports(asap(*fills)) == (5, 1, [])
+    assert await switch.fills("state, days_supply") == [("active", 20), ("voided", 15), ("active", 15)]
+
+
+async def test_a_single_record_replaces_an_imported_fill_and_a_later_extract_changes_no_pharmacy(switch):
+    await switch.imports(f"{HEADER}\n{ROW}\n")
+    sent = records.record(
+        "RX1", filled_on=date(2026, 5, 2), quantity="30", dispenser={"dea": "BX1234563", "name": "Now"}
+    )
+    outcome = await switch.office.send(DispensationRecordSubmitted.model_validate_json(json.dumps(sent)))
+    assert outcome.result["verdict"] == "stored"
+    assert await switch.imports(asap(fill(DSP06="0"))) == (0, 1, [])
+    assert await switch.fills("patient_last_name") == [("EXAMPLE",)]
+    assert await rows(switch.store, "SELECT name FROM registrants") == [("Now",)]
+    assert await rows(switch.store, "SELECT patient_last_name FROM dispensation_versions") == [("Alder",)]
+
+
+async def test_imported_fills_raise_an_alert_only_with_a_fill_that_was_sent_here(store, tmp_path):
+    await know_drugs(store)
+    switch = Switch(store, tmp_path, replace(OFFICE, policy=Policy(alert_opioid_with_benzodiazepine=True)))
+    await switch.imports(asap(fill("A", DSP10="60"), fill("B", DSP10="60", DSP08=BENZODIAZEPINE)))
+    await switch.office.read_all()
+    assert await rows(store, "SELECT raised_on FROM clinical_alerts") == []
+    await switch.sends(asap(fill("C", DSP05="20260610", DSP17="", DSP08=BENZODIAZEPINE, DSP09="10"), number="NEW"))
+    await switch.office.read_all()
+    assert await rows(store, "SELECT raised_on FROM clinical_alerts") == [("2026-06-10",)]
+
+
+async def exported(store):
+    names = "dispenser prescription_number filled_on fill_number quantity partial_fill state marks original".split()
+    found = [
+        dict(zip(names, row, strict=True)) for row in await rows(store, f"SELECT {', '.join(names)} FROM dispensations")
+    ]
+    known = await store.read(lambda tx: registrants.among(tx, {row["dispenser"] for row in found}))
+    out = io.StringIO()
+    csv.writer(out).writerows([COLUMNS, *(map(escaped, cells_of(row, known.get(row["dispenser"]))) for row in found)])
+    return out.getvalue()
+
+
+async def histories(switch):
+    await open_account(switch.store, "ADA", PRESCRIBER, dea="AS1234563")
+    await switch.office.read_all()
+    found = []
+    owner = ("Robin", "Alder", "1980-02-14")
+    for who, more in ((owner, {}), (("Robin", "Example", "1980-01-01"), {}), (owner, {"animal": Animal(name="Rex")})):
+        report = (await switch.office.ask("ADA", *who, **more)).report.model_dump(mode="json")
+        for one in report["fills"]:
+            one["marks"] = [mark for mark in one["marks"] if mark not in ("imported", "late")]
+        found.append({name: value for name, value in report.items() if name not in ("report_id", "request_id")})
+    return found
+
+
+async def test_an_export_gives_the_same_histories_in_an_empty_store(switch, tmp_path):
+    ingredients = [
+        asap_files.INGREDIENT | {"CDI05": "01"},
+        asap_files.INGREDIENT | {"CDI01": "2", "CDI03": BENZODIAZEPINE},
+    ]
+    hospital = {"PHA01": "1234567893", "PHA04": "=HOSPITAL", "PHA05": "1 Elm St", "PHA07": "Hartford", "PHA14": "04"}
+    await switch.sends(asap(
+        fill("plain", PAT09="-Q", PAT12='1 "A", St^'), fill("compound", ingredients, **asap_files.COMPOUND),
+        fill("part", DSP13="01", DSP09="2.50"), fill("part", DSP13="02", DSP17="20260520"), fill("zip", PAT16="6103"),
+        fill("dog", PAT20="02", PAT23="Rex"), fill("gone"), fill("gone", DSP01="02"), fill("short", DSP10="1"),
+        fill("resident", PRE03="012"), version="4.2B", style=Style(separator="|"),
+    ).replace(b"St^|", b"St^ |"))  # fmt: skip
+    await switch.sends(asap(fill("ward", PAT21="09", DSP34="02"), version="5.0", number="NEW", pharmacy=hospital))
+    await switch.imports(asap(fill("old", DSP03="", DSP08="0093005801", DSP16="x"), pharmacy={"PHA02": "0712340"}))
+    compound = {"product_qualifier": "06", "product_id": "99999123456"}
+    await bring(
+        switch.store, records.record("json", sold_on="2026-06-03", dosage_units="01"),
+        records.record("mix", **compound, ingredients=[{"number": 1, "product_id": OPIOID, "quantity": 5, "dosage_units": "01"}]),
+    )  # fmt: skip
+    async with sqlite_store(tmp_path / "empty.db") as store:
+        await know_drugs(store)
+        second = Switch(store, tmp_path)
+        assert await second.imports(await exported(switch.store)) == (13, 0, [])
+        before, after = await histories(switch), await histories(second)
+        kept = "prescription_number, dispenser, state, species, ingredients, product_id, prescriber_dea, patient_zip"
+        assert sorted(await second.fills(kept)) == sorted(await switch.fills(kept))
+    assert [len(one["fills"]) for one in before] == [9, 2, 1]
+    assert after == before
