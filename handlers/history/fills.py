@@ -70,6 +70,7 @@ def fill_of(
         drug_class=next((name for name in _CLASSES if supply.holds(name)), "other"),
         mme_per_day=None if mme_per_day is None or is_for_animal(one) else mme_per_day,
         mg_per_day=None if mg_per_day is None else round(float(mg_per_day), 2),
+        origin=value("DSP12"),
         route=product.route if product else "",
         days_early=supply.days_early if is_clinical else None,
         is_compound=supply.kind == "compound",

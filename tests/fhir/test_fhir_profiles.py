@@ -69,6 +69,7 @@ async def test_what_pharmacies_reported_is_in_the_elements_that_clients_must_sup
     }  # fmt: skip
     codes = "http://terminology.hl7.org/CodeSystem/PMIX"
     assert [one["valueCoding"] for one in fill["extension"] if "valueCoding" in one] == [
+        {"system": f"{codes}TransmissionFormRxOriginCodeType", "code": "05"},
         {"system": f"{codes}MethodofPayment", "code": "04"},
     ]
     assert (fill["medicationCodeableConcept"]["coding"][0]["userSelected"], fill["whenHandedOver"]) == (True, today)
