@@ -139,8 +139,9 @@ def _check_usable(record: Record, *, is_zero: bool) -> None:
     if not 0 < len(record.dispenser) <= NUMBER_MAX:
         raise RowRefused(JSON_NAMES["PHA03"], "a fill needs the pharmacy's DEA number, NPI or NCPDP number")
     for fault in record.faults:
-        if fault.severity == "error" and fault.field in _MUST_BE and (fault.field != "DSP01" or record.dsp[1].strip()):
-            raise RowRefused(JSON_NAMES[fault.field], _MUST_BE[fault.field])
+        field = fault.field or ""
+        if fault.severity == "error" and field in _MUST_BE and (field != "DSP01" or record.dsp[1].strip()):
+            raise RowRefused(JSON_NAMES[field], _MUST_BE[field])
     if is_zero:
         raise RowRefused(JSON_NAMES["PAT07"], "this is a zero report, and no fill")
     if record.status == "void":

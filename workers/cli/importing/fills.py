@@ -10,7 +10,7 @@ from functools import cached_property
 from itertools import groupby
 from operator import attrgetter, itemgetter
 from pathlib import Path
-from typing import IO, Any, Final, NamedTuple, get_args
+from typing import IO, Any, Final, NamedTuple, cast, get_args
 
 from pydantic_core import to_json
 
@@ -66,7 +66,7 @@ class _Fill(NamedTuple):
     form: _Form
     origin: Origin
     text: str = ""
-    exemption: str | None = None
+    exemption: Exempt | None = None
     reason: str = ""
 
 
@@ -200,10 +200,10 @@ class _TableRows:
             raise WrongCell(EXTRACTED_AT, str(error)) from None
 
 
-def _exemption(text: str) -> str | None:
+def _exemption(text: str) -> Exempt | None:
     if text and text not in get_args(Exempt):
         raise WrongCell(EXEMPTION, f"must be empty or one of {', '.join(get_args(Exempt))}")
-    return text or None
+    return cast("Exempt", text) if text else None
 
 
 def moment_of(text: str, calendar: Calendar) -> datetime:
