@@ -23,6 +23,7 @@ from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, s
 from workers.cli import export as command
 from workers.cli.app import WrongUse
 from workers.cli.importing.batches import SheetReader
+from workers.cli.importing.fills import FillReader
 from workers.factory import open_store, use_patient_secret
 from workers.settings import load_settings
 
@@ -112,10 +113,23 @@ async def test_an_export_imports_to_the_same(fresh_postgres_url, tmp_path, monke
     async with office_at(new, monkeypatch) as office:
         for sheet in SHEETS:
             await import_sheet(office, sheet, tmp_path / f"{sheet.name}.csv")
+        for batch in FillReader(ColumnMap(), office.programme.policy).batches(tmp_path / "fills.csv"):
+            assert (await office.send(batch.message)).result["stored"] == 4
+        await office.read_all()
+        assert await export("reviews", tmp_path / "reviews-again.csv") == first["reviews"]
+        after = await history(office)
         for what in ("dispensers", "licenses", "accounts", "delegates"):
             assert await export(what, tmp_path / f"{what}-again.csv") == first[what]
     assert Counted(new).rows("SELECT name FROM dispensers WHERE dea <> ''") == [(FORMULA,)]
     assert len(before.fills) == 3
+    assert [one.model_dump(exclude={"marks"}) for one in after.fills] == [
+        one.model_dump(exclude={"marks"}) for one in before.fills
+    ]
+    assert (after.patient, after.pharmacies, after.prescribers) == (
+        before.patient,
+        before.pharmacies,
+        before.prescribers,
+    )
 
 
 async def test_a_period_and_a_merge(site, tmp_path, monkeypatch):
