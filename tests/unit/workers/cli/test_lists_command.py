@@ -22,5 +22,5 @@ def test_a_page_names_patients_as_people_do(capsys: pytest.CaptureFixture[str]) 
     review = DueReview(patient=robin, due_on=date(2026, 6, 20), last_filled_on=date(2026, 5, 30))
     lists._show(ListPage(message_id="m1", list="reviews_due", items=(review,), next="2026-06-20 x"))
     shown = capsys.readouterr()
-    assert "Robin Example, born 31 Jan 1980" in shown.out
+    assert "Robin Example, born Jan 31, 1980" in shown.out
     assert "--after '2026-06-20 x'" in shown.out + shown.err
