@@ -3,6 +3,7 @@
 from playwright.async_api import expect
 
 from messages.approval import ApprovalAdministratorDecided
+from messages.card import CardRosterReceived
 from tests.portal.chromium import check, fill, press
 from tests.portal.patients import BORN_ON, fills, new_last_name
 from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER
@@ -66,6 +67,8 @@ async def test_8_an_investigator_is_told_each_missing_step(site):
 
 
 async def test_the_registry_checks_a_card(site):
+    card = {"number": "MMP-1234", "date_of_birth": BORN_ON, "valid_until": site.today}
+    await site.does(CardRosterReceived, as_of=site.site.clock(), cards=[card])
     page = await site.browser(await site.person("Medical Marijuana Registry"))
     await page.goto("/")
     await fill(page, {"Card number": "MMP-0000", "Cardholder": BORN_ON})

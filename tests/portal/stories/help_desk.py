@@ -63,6 +63,8 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await press(page, "Send")
     await page.goto(await site.link(user.email, "entry_link"))
     await press(page, "Continue")
+    await expect(page.locator("main")).to_contain_text("That ends the lock.")  # the page that the e-mail named
+    await press(page, "My tickets")
     await check(page)
     await press(page, subject)
     await expect(page.locator("main")).to_contain_text("That ends the lock.")
