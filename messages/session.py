@@ -79,6 +79,7 @@ class LoginResult(Result):
 class SessionChecked(Message):
     """A portal asks who uses a session, before each page. That counts as activity (rule 120)."""
 
+    about = ""
     acted_by = person()
     rights = allow()
     refusals = codes(session_over=("The session is unknown, or it has ended.", "Let the user sign in again."))
@@ -91,6 +92,7 @@ class SessionChecked(Message):
 class SessionEnded(Message):
     """A user signed out. It is accepted even if the session is over (rule 120)."""
 
+    about = ""
     acted_by = person()
     rights = allow()
     sample = SessionChecked.sample
@@ -104,6 +106,7 @@ class SessionCodeEntered(Message):
     ``session`` is that of the login. ``code`` comes from the authenticator app, or it is a recovery code.
     """
 
+    about = ""
     acted_by = person()
     rights = allow()
     refusals = codes("code_not_readable", "code_unusable", "code_wrong", "locked", "session_over")

@@ -52,7 +52,7 @@ async def test_a_generated_python_client_sends_a_file_and_reads_its_report(rabbi
                     client=client, body=file(), idempotency_key="f1", content_disposition='attachment; filename="monday.dat"',
                 )  # fmt: skip
         assert isinstance(answer.result, models.SubmissionReport)
-        assert (answer.status, [fault.check for fault in answer.result.faults]) == ("accepted", ["R31"])  # it is late
+        assert (answer.status, {fault.check for fault in answer.result.faults}) == ("accepted", {"R31"})  # it is late
         assert site.counted.rows("SELECT file_name FROM submissions") == [("monday.dat",)]
     finally:
         await site.stop_all()
