@@ -147,6 +147,8 @@ class RegistrationEmailVerified(FromApplicant):
     events = publishes("registration.email_verified")
 
     token: Sealed
+    must_exist: bool | None = None
+    """True: an unknown registration is refused at once instead of awaited. For pages where anybody can type an id."""
 
 
 class RegistrationVerificationRequested(FromApplicant):

@@ -126,7 +126,7 @@ def hash_token(message: RegistrationEmailVerified, context: PrepareContext) -> s
 @handles(RegistrationEmailVerified, prepare=hash_token)
 async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]) -> Done:
     """Store that the address is verified, and ask the supervisors for approval (rules 7, 13)."""
-    if await registrations.get(context.tx, context.message.registration_id) is None:  # its link cannot have come first
+    if context.message.must_exist and await registrations.get(context.tx, context.message.registration_id) is None:
         raise Refuse("link_unknown", "No link was sent for this id (rule 13).", field="registration_id")
     registration = await load_for_step(context, "email_verified")
     if context.prepared != registration.verification_hash:

@@ -139,7 +139,7 @@ async def verify(visit: Visit) -> Response:
     form = Form(visit, LinkSecret("token", errors=stale), button="Confirm my address")
     again = Form(visit, name="again", errors=NEW_LINK_ERRORS)
     status_page = f"/registrations/{quote(reference, safe='')}"
-    if await form.send(RegistrationEmailVerified, registration_id=reference):
+    if await form.send(RegistrationEmailVerified, registration_id=reference, must_exist=True):
         next_step = "" if visit.visitor else " Sign in to see what comes next."
         return visit.redirect(status_page, f"Your address is confirmed.{next_step}")
     if again.is_posted and not await _is_registered(visit, reference):
@@ -154,7 +154,7 @@ async def verify(visit: Visit) -> Response:
 async def _is_registered(visit: Visit, reference: str) -> bool:
     """Try a wrong secret, which changes nothing. A request for a made-up id would wait, and then alarm the operators."""
     try:
-        await visit.send(RegistrationEmailVerified, registration_id=reference, token="none")  # noqa: S106
+        await visit.send(RegistrationEmailVerified, registration_id=reference, token="none", must_exist=True)  # noqa: S106
     except Refused as refused:
         return (refused.answer.code, refused.answer.field) != ("link_unknown", "registration_id")
     return True
