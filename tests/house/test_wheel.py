@@ -94,4 +94,9 @@ def test_the_installed_package_leads_from_an_empty_folder_to_a_history(installed
         assert "warning" not in said.lower()
         get_first_history(pmp, desk / ".local" / "mail")
         pmp("audit", "verify")
-    assert {file.name for file in (desk / ".local").glob("*-key")} == {"sealing-key", "audit-key", "report-key"}
+    assert {file.name for file in (desk / ".local").glob("*-key")} == {
+        "sealing-key",
+        "audit-key",
+        "report-key",
+        "sftp-host-key",
+    }
