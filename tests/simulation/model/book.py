@@ -99,8 +99,13 @@ class Book:
         self.notices[(local_day(at), notice, to)] += 1
 
     def expect_to_administrators(self, at: datetime, notice: str) -> None:
-        for one in ADMINISTRATORS:
+        for one in self.administrators():
             self.expect(at, notice, one)
+
+    def administrators(self):
+        """Return who gets the administrators' e-mails: the named addresses and the active Admin accounts."""
+        admins = [one.email for one in self.accounts.values() if one.role == "Admin" and one.state == "active"]
+        return [*ADMINISTRATORS, *admins]
 
     def by_address(self, address: str) -> Account | None:
         """Return the open account of an address. There is at most one (rule 2)."""

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from messages import ticket as t
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from messages.message import Message
-from tests.simulation.model.book import ADMINISTRATORS, ON_CALL, Book
+from tests.simulation.model.book import ON_CALL, Book
 from tests.simulation.model.calendar import after_open_minutes, local_day
 
 BUSINESS_DAY = 9 * 60
@@ -158,7 +158,7 @@ class HelpDesk:
             notice, target.is_warned = "ticket.target_warning", True
         else:
             return
-        for person in (*ADMINISTRATORS, *([ON_CALL] if target.category == "critical" else [])):
+        for person in (*self.book.administrators(), *([ON_CALL] if target.category == "critical" else [])):
             self.book.expect(at, notice, person)
 
     def reported(self, at: datetime, message: ConductReported) -> str:

@@ -11,7 +11,7 @@ from messages.account import AccountTermsAccepted
 from messages.message import Message
 from tests.simulation.model.access import Access
 from tests.simulation.model.alerts import Alerts
-from tests.simulation.model.book import ADMINISTRATORS, SPEAKS, Book
+from tests.simulation.model.book import SPEAKS, Book
 from tests.simulation.model.calendar import NEW_YORK, local_day
 from tests.simulation.model.effects import Bounces, Effect, Parts, effects
 from tests.simulation.model.help_desk import HelpDesk
@@ -124,7 +124,7 @@ class Month:
         today = local_day(at)
         self.listed |= {f"{today} {heading}": number for heading, number in listed(self.parts, today).items()}
         if "dead" in self.outcomes.values():
-            for one in ADMINISTRATORS:
+            for one in self.book.administrators():
                 self.book.expect(at, "administrators.digest", one, once=str(today))
 
     @property
