@@ -61,7 +61,7 @@ def _typed_person(number: int, line: str) -> ListedPerson:
 def _person(number: int, name: str, address: str) -> ListedPerson:
     name = " ".join(name.split())
     mistake = Mistake(f"Line {number} needs a name and then one e-mail address, as in: Kim Lee, kim.lee@example.org")
-    if "@" in name:  # a second person on the line would be lost
+    if not name or "@" in name:  # a second person on the line would be lost
         raise mistake
     try:
         return ListedPerson(name=name, email=address)
