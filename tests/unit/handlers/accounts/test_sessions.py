@@ -56,7 +56,7 @@ async def link_for(bench, address):
     ("role", "rights"),
     [
         ("Dentist", {"tickets", "search", "reviews", "supervise"}),
-        ("Pharmacist", {"tickets", "search", "reviews"}),
+        ("Pharmacist", {"tickets", "search"}),
         ("Prescriber Delegate - Licensed", {"tickets", "search", "reviews", "delegate"}),
         ("Local", {"tickets", "cases"}),
         ("Admin", {"tickets", "support", "administer"}),
