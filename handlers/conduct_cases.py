@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from hashlib import sha256
 from typing import Final
 
@@ -35,18 +34,18 @@ async def raise_case(
     report = Report(case_id, what, text, account_id, occasion=occasion)
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq or 0)
     if case is not None:
-        announce_case(context, case, await administrators_to_tell(context))
+        await announce_case(context, case)
     return case is not None
 
 
-def announce_case(context: Context, case: Case, administrators: Sequence[str] | None = None) -> None:
+async def announce_case(context: Context, case: Case) -> None:
     """E-mail the administrators about a new case, and publish it. The e-mail does not contain the report (rule 27)."""
     facts = {
         "reference": case.reference,
         "reported_at_text": moment_text(case.reported_at, context.policy),
         "kind": _NAMES[case.what],
     }
-    for administrator in context.programme.administrators if administrators is None else administrators:
+    for administrator in await administrators_to_tell(context):
         context.notify("conduct.reported", administrator, facts, occasion=case.reference)
     publish_step(context, "reported", case)
 

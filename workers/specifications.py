@@ -72,8 +72,8 @@ def _portal_pages() -> Document:
 
 
 def _responses() -> Document:
-    answer = {JSON: {"schema": {"$ref": _REFERENCE.format(model="Answer")}}}
-    problem = {_PROBLEM_JSON: {"schema": {"$ref": _REFERENCE.format(model="Problem")}}}
+    answer = {JSON: {"schema": _reference("Answer")}}
+    problem = {_PROBLEM_JSON: {"schema": _reference("Problem")}}
     return {
         "Done": {"description": "The message took effect.", "content": answer},
         "Later": {
@@ -92,7 +92,7 @@ _RESPONSES: Document = {
 
 
 def _operation(model: type[Message]) -> Document:
-    body: Document = {JSON: {"schema": {"$ref": _REFERENCE.format(model=model.__name__)}}}
+    body: Document = {JSON: {"schema": _reference(model.__name__)}}
     parameters = ["Key", "Wait"]
     if model.content_type == ASAP:
         body, parameters = _FILE, [*parameters, "FileName"]
@@ -293,7 +293,7 @@ def _receive(model: type[Message]) -> Document:
 
 
 def _message(model: type[Message]) -> Document:
-    payload: Document = {"$ref": _REFERENCE.format(model=model.__name__)}
+    payload: Document = _reference(model.__name__)
     if model.content_type == ASAP:
         payload = {"type": "string", "description": "An ASAP file."}
     return {

@@ -37,12 +37,15 @@ async def read_current(tx: Transaction, message: FromUser) -> AddressState:
 
 def compare_current(sealed: str | None, context: PrepareContext) -> CheckedPassword | None:
     """Compare the password with what ``read_current`` found. Return None if the message has none."""
-    if sealed is None:
-        return None
+    return None if sealed is None else compare_unless_locked(sealed, context, field="current_password")
+
+
+def compare_unless_locked(sealed: str, context: PrepareContext, *, field: str) -> CheckedPassword:
+    """Compare a password with the ``AddressState`` that was read first. Refuse a locked address at once."""
     state: AddressState = context.snapshot
     if state.locked_until is not None and state.locked_until > context.now:
         raise locked(state.locked_until)
-    return check_password(sealed, state.password_hash, context, field="current_password")
+    return check_password(sealed, state.password_hash, context, field=field)
 
 
 async def check_current(context: Context, account: Account, checked: CheckedPassword | None) -> None:

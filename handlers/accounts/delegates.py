@@ -7,6 +7,7 @@ from typing import Final, Literal
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.users import check_delegate, check_supervisor
 from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked, DelegateUnlinked
 from messages.errors import FieldFault
 from messages.message import normalise_address
@@ -19,12 +20,7 @@ _OPEN: Final = ("active", "suspended")
 
 async def supervisor_of(context: AnyContext, address: str, *, field: str = "supervisor") -> Account:
     """Return the account of a supervisor. Refuse an address that has no account, or a role without delegates (rule 7)."""
-    account = await accounts.by_address(context.tx, address)
-    if account is None or account.state != "active":
-        raise Refuse("supervisor_unknown", "No active account has this address (rule 7).", field=field)
-    if not context.programme.roles.named(account.role).delegates:
-        raise Refuse("not_a_supervisor", "The role of this account has no delegates (rule 7).", field=field)
-    return account
+    return await check_supervisor(context, address, field)
 
 
 async def supervisors_of(context: AnyContext, addresses: tuple[str, ...]) -> list[Account]:
@@ -182,12 +178,7 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
 async def _pair(context: AnyContext, delegate_address: str, supervisor_address: str) -> tuple[Account, Account]:
     """Return the accounts of a delegate and a supervisor. Refuse an account that cannot have such a link."""
     supervisor = await supervisor_of(context, supervisor_address)
-    delegate = await accounts.by_address(context.tx, delegate_address)
-    if delegate is None or delegate.state != "active":
-        raise Refuse("delegate_unknown", "No active account has this address (rule 23).", field="delegate")
-    if not context.programme.roles.named(delegate.role).is_delegate:
-        raise Refuse("not_a_delegate", "The role of this account does not act for others (rule 7).", field="delegate")
-    return delegate, supervisor
+    return await check_delegate(context, delegate_address, "delegate"), supervisor
 
 
 def _publish(context: AnyContext, event: str, delegate_id: str, supervisor_id: str, *, state: str) -> None:

@@ -6,11 +6,12 @@ from datetime import timedelta
 
 from handlers.accounts.passwords import open_sealed
 from handlers.accounts.sessions import begin, check_still_running, check_unused, new_user
-from handlers.accounts.signed_in import is_named_administrator, reports_for_pharmacy
+from handlers.accounts.signed_in import reports_for_pharmacy
 from handlers.context import HandlerContext, PrepareContext
 from handlers.links import Link, hash_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
+from handlers.staff import is_named
 from messages.session import SessionLinkOpened, SessionLinkRequested
 from store.accounts import entry_links, sessions
 from store.contract import Conflict
@@ -35,7 +36,7 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
     until = context.now + timedelta(minutes=policy.reset_minutes)
     await entry_links.insert(tx, link.link_id, address, link.secret_hash, now=context.now, expires_at=until)
     has_tickets, is_contact = await sessions.has_tickets(tx, address), await reports_for_pharmacy(context, address)
-    if has_tickets or is_contact or is_named_administrator(context, address):
+    if has_tickets or is_contact or is_named(address, context.programme.administrators):
         context.notify("account.entry_link", address, {"link": link.fact, "minutes_valid": policy.reset_minutes})
     return DONE
 

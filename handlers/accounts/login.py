@@ -13,10 +13,10 @@ from datetime import timedelta
 from pydantic import JsonValue
 
 from handlers.accounts.access import ACCOUNT_UNKNOWN
-from handlers.accounts.current_password import AddressState
+from handlers.accounts.current_password import AddressState, compare_unless_locked
 from handlers.accounts.factors import open_code, use_code
 from handlers.accounts.lockout import check_not_locked, count_failure, locked
-from handlers.accounts.passwords import CheckedPassword, check_password, warn_of_expiring_password
+from handlers.accounts.passwords import CheckedPassword, warn_of_expiring_password
 from handlers.accounts.sessions import SESSION_OVER, begin, check_still_running, check_unused, new_user, running
 from handlers.accounts.signed_in import terms_to_accept
 from handlers.context import AnyContext, HandlerContext, PrepareContext
@@ -72,10 +72,7 @@ def compare_password(message: AccountLoginAttempted, context: PrepareContext) ->
 
     Refuse a login at a locked address at once. That the address is locked is no secret.
     """
-    address: AddressState = context.snapshot
-    if address.locked_until is not None and address.locked_until > context.now:
-        raise locked(address.locked_until)
-    return check_password(message.password, address.password_hash, context)
+    return compare_unless_locked(message.password, context, field="password")
 
 
 def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:

@@ -6,8 +6,7 @@ from handlers.accounts.access import has_full_access
 from handlers.context import Context
 from handlers.rights.users import is_barred
 from handlers.roles import Role
-from handlers.staff import is_administrator
-from messages.message import normalise_address
+from handlers.staff import is_administrator, is_named
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms
 from store.accounts.accounts import Account
@@ -57,7 +56,6 @@ async def _account(context: Context, account: Account, seconds_left: int) -> Sig
 
 async def _rights(context: Context, account: Account, role: Role) -> tuple[Right, ...]:
     may_administer = await is_administrator(context, account.email)
-    is_listed = normalise_address(account.email) in map(normalise_address, context.programme.support_staff)
     prescribes = role.delegates or not {"dea_number", "institution_dea_number"}.isdisjoint(role.fields)
     has: dict[Right, bool] = {
         "tickets": True,
@@ -68,7 +66,7 @@ async def _rights(context: Context, account: Account, role: Role) -> tuple[Right
         "delegate": role.is_delegate,
         "cases": role.queries == "with_case",
         "cards": role.history == "cards",
-        "support": may_administer or is_listed,
+        "support": may_administer or is_named(account.email, context.programme.support_staff),
         "administer": may_administer,
     }
     return tuple(right for right, is_held in has.items() if is_held)
@@ -101,20 +99,15 @@ async def _link_holder(context: Context, address: str, seconds_left: int) -> Sig
         holder="link",
         address=address,
         rights=("tickets", "pharmacy") if may_report else ("tickets",),
-        needs_admin_account=not has_account and is_named_administrator(context, address),
+        needs_admin_account=not has_account and is_named(address, context.programme.administrators),
         seconds_left=seconds_left,
     )
 
 
 async def reports_for_pharmacy(context: Context, address: str) -> bool:
     """Return whether the address is a pharmacy's contact, or gets the reports of a sender (rule 47)."""
-    named = map(normalise_address, context.programme.submitters.values())
-    return normalise_address(address) in named or await sessions.is_pharmacy_contact(context.tx, address)
-
-
-def is_named_administrator(context: Context, address: str) -> bool:
-    """Return whether the site's settings name the address as an administrator."""
-    return normalise_address(address) in map(normalise_address, context.programme.administrators)
+    named = context.programme.submitters.values()
+    return is_named(address, named) or await sessions.is_pharmacy_contact(context.tx, address)
 
 
 async def terms_to_accept(context: Context, account: Account) -> terms.Terms | None:

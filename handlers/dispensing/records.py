@@ -41,11 +41,12 @@ RecordContext = HandlerContext[DispensationRecordSubmitted]
 @handles(DispensationRecordSubmitted, bulk=True)
 async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcome]:
     """Store, revise or void each record, or refuse it with the id of its check (rules 45 to 49)."""
-    batch = await _Batch.open(contexts)
+    records = [plain_record(context.message) for context in contexts]
+    batch = await _Batch.open(contexts[0], records)
     outcomes: dict[int, Outcome] = {}
     good: list[CheckedRecord] = []
-    for context in contexts:
-        checked = batch.checked(context)
+    for context, plain in zip(contexts, records, strict=True):
+        checked = batch.checked(context, plain)
         if isinstance(checked, CheckedRecord):
             good.append(checked)
         else:
@@ -101,21 +102,20 @@ class _Batch:
         self._as_text = cache(as_text)
 
     @classmethod
-    async def open(cls, contexts: Sequence[RecordContext]) -> _Batch:
+    async def open(cls, first: RecordContext, records: Sequence[DispensationRecordSubmitted]) -> _Batch:
         """Load the register and the drug table once for all records."""
-        first = contexts[0]
         rules = check_rules(first.policy, first.received_on)
         checks = RecordChecks(rules)
-        numbers = {number for context in contexts for number in numbers_of(context.message.dispenser) if number}
-        products = {product for context in contexts for product in checks.products(plain_record(context.message))}
+        numbers = {number for record in records for number in numbers_of(record.dispenser) if number}
+        products = {product for record in records for product in checks.products(record)}
         register_checks = await load_register_checks(
             first.tx, numbers, products, today=first.received_on, programme=first.programme
         )
         return cls(rules, checks, register_checks)
 
-    def checked(self, context: RecordContext) -> CheckedRecord | Outcome:
-        """Run all checks on a record. Return it, or its refusal."""
-        record, today = plain_record(context.message), self._rules.today
+    def checked(self, context: RecordContext, record: DispensationRecordSubmitted) -> CheckedRecord | Outcome:
+        """Run all checks on the plain form of a message's record. Return it, or its refusal."""
+        today = self._rules.today
         dispenser = record.dispenser
         declared_type = "" if dispenser.details is None else dispenser.details.type or ""
         source = self._register_checks.source(numbers_of(dispenser), declared_type, context.envelope.sender)

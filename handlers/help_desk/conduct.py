@@ -11,7 +11,6 @@ from handlers.context import HandlerContext
 from handlers.help_desk.states import NEXT_OF_CASE
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
-from handlers.staff import administrators_to_tell
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from store.accounts import addresses
 from store.help_desk import conduct
@@ -31,7 +30,7 @@ async def reported(context: HandlerContext[ConductReported]) -> Done:
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq)
     if case is None:
         raise Refuse("case_exists", "A case of this id was reported already.", field="case_id")
-    announce_case(context, case, await administrators_to_tell(context))
+    await announce_case(context, case)
     return Done({"reference": case.reference}, brings=(f"case_id:{case.case_id}",))
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import json
 import re
 import tomllib
@@ -10,7 +9,7 @@ from typing import Any, Final
 
 from messages.errors import Malformed
 from messages.files.archives import is_archive
-from messages.files.text import decode, text_of, without_utf_16
+from messages.files.text import text_of
 
 _JSON_CAUSES: Final = {
     "Illegal trailing comma": "remove the comma",
@@ -30,7 +29,7 @@ def plain_json(raw: bytes) -> bytes:
     if raw.isascii() and 0 not in raw[:2]:
         return raw
     try:
-        return decode(without_utf_16(raw).removeprefix(codecs.BOM_UTF8)).encode()
+        return text_of(raw).encode()
     except Malformed:
         return raw
 

@@ -8,7 +8,6 @@ import os
 import socket
 import subprocess
 import sys
-import time
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +17,7 @@ from handlers.policy import Policy
 from handlers.secrets import SealingKey
 from tests.helpers.console import browser, real_time
 from tests.helpers.forked import Forked, run_pmp
+from tests.helpers.servers import wait_until
 from tests.helpers.site import until
 from tests.portal.chromium import WIDE, write_sheets
 from tests.portal.in_process import portal_in
@@ -47,10 +47,9 @@ def pmp_up(folder):
             [Path(sys.executable).with_name("pmp"), "up"], cwd=folder, env=variables, stdout=log, stderr=log
         )
     try:
-        deadline = time.monotonic() + 600
-        while "Ready. " not in (said := (folder / "log").read_text()):
-            assert process.poll() is None and time.monotonic() < deadline, said
-            time.sleep(0.1)
+        said = (folder / "log").read_text
+        wait_until(lambda: "Ready. " in said() or process.poll() is not None, "`pmp up` is ready", seconds=600)
+        assert process.poll() is None, said()
         yield folder
     finally:
         process.terminate()

@@ -87,7 +87,7 @@ class Survey:
             if _is_recorded(one):
                 if (key := next(keys)) in new and self.chain.reaches_backup:
                     self._after_backup.add(key)
-            elif _is_ours(one) and one.properties.get("type") == NOTE:
+            elif _is_note(one):
                 self.chain.add(one.body)
 
 
@@ -175,15 +175,13 @@ async def is_ahead(processor: Processor, amqp_url: str, machine: str, keys: Mapp
     """Return whether the journal may have later notes than the store, as after a restore. Return None if there is no journal."""
     head, newest, has_unreadable = await processor.store.read(journal.head), 0, False
 
-    async def handle(batch: Sequence[Delivered]) -> None:
+    def take(box: bytes) -> None:
         nonlocal newest, has_unreadable
-        for one in batch:
-            if _is_ours(one) and one.properties.get("type") == NOTE:
-                note = Note.opened(one.body, keys)
-                has_unreadable = note is None  # an earlier one may have a key that was retired since
-                newest = newest if note is None else max(newest, note.no)
+        note = Note.opened(box, keys)
+        has_unreadable = note is None  # an earlier one may have a key that was retired since
+        newest = newest if note is None else max(newest, note.no)
 
-    if not await _read(processor, amqp_url, machine, head.noted_at and head.noted_at - _CLOCKS_DIFFER, handle):
+    if not await _read_notes(processor, amqp_url, machine, head.noted_at, take):
         return None
     return has_unreadable or newest > (await processor.store.read(journal.head)).note_no  # processes may have gone on
 
@@ -199,15 +197,9 @@ async def refuse_unrecovered_backup(
     with await Chain.after(processor.store, keys) as chain:
         if chain.backup.noted_at is None or not chain.backup.note_id:
             return
-
-        async def handle(batch: Sequence[Delivered]) -> None:
-            for one in batch:
-                if _is_ours(one) and one.properties.get("type") == NOTE:
-                    chain.add(one.body)
-
         try:
             async with asyncio.timeout(_START_SECONDS):
-                await _read(processor, amqp_url, machine, chain.backup.noted_at - _CLOCKS_DIFFER, handle)
+                await _read_notes(processor, amqp_url, machine, chain.backup.noted_at, chain.add)
         except (Transient, TimeoutError):
             log.warning("journal_not_compared", reason="the journal could not be read to its end")
         if chain.has_notes and (await processor.store.read(journal.head)).note_id == chain.backup.note_id:
@@ -215,6 +207,22 @@ async def refuse_unrecovered_backup(
                 "The journal has later changes than this database, so it is a restored backup or has lost commits. "
                 "Run `pmp recover` first."
             )
+
+
+async def _read_notes(
+    processor: Processor, amqp_url: str, machine: str, noted_at: datetime | None, take: Callable[[bytes], None]
+) -> bool:
+    """Hand over the notes from the one that was made at this moment on. Return False if there is no journal."""
+
+    async def handle(batch: Sequence[Delivered]) -> None:
+        for one in filter(_is_note, batch):
+            take(one.body)
+
+    return await _read(processor, amqp_url, machine, noted_at and noted_at - _CLOCKS_DIFFER, handle)
+
+
+def _is_note(one: Delivered) -> bool:
+    return _is_ours(one) and one.properties.get("type") == NOTE
 
 
 def _is_recorded(one: Delivered) -> bool:
