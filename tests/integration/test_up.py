@@ -13,7 +13,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -22,7 +22,7 @@ import pytest
 from aio_pika.abc import AbstractChannel, AbstractQueue
 
 from messages.files.uploads import message_id_of
-from tests.helpers.servers import processes_of, wait_until
+from tests.helpers.servers import processes_of, starting_alone, wait_until
 from tests.helpers.sftp import Clients
 
 ROOT = Path(__file__).parents[2]
@@ -45,9 +45,19 @@ def environment(folder: Path, **more: str) -> dict[str, str]:
 @contextmanager
 def running(folder: Path) -> Iterator[tuple[subprocess.Popen[str], Mapping[str, str]]]:
     """``pmp up`` when it is ready, and the variables in the file that it names for clients."""
-    with subprocess.Popen(
-        [*PMP, "up"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder, env=environment(folder)
-    ) as process:
+    starting = ExitStack()
+    starting.enter_context(starting_alone())
+    with (
+        starting,
+        subprocess.Popen(
+            [*PMP, "up"],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            cwd=folder,
+            env=environment(folder),
+        ) as process,
+    ):
         try:
             assert process.stdout is not None
             lines: list[str] = []
@@ -55,6 +65,9 @@ def running(folder: Path) -> Iterator[tuple[subprocess.Popen[str], Mapping[str, 
                 lines.append(line)
                 if line.startswith("Ready."):
                     break
+            else:
+                raise AssertionError("".join(lines))
+            starting.close()
             file = folder / ".local" / "env"
             variables = variables_in(file)
             assert stat.S_IMODE(file.stat().st_mode) == 0o600

@@ -41,7 +41,8 @@ def free_address():
 @contextmanager
 def pmp_up(folder):
     """Run `pmp up` in a new folder. Its output is in the file ``log`` there."""
-    variables = os.environ | VARIABLES | {"PMP_PORTAL_LISTEN": free_address(), "PMP_ENTRANCE_LISTEN": free_address()}
+    addresses = {f"PMP_{role}_LISTEN": free_address() for role in ("PORTAL", "ENTRANCE", "SFTP")}
+    variables = os.environ | VARIABLES | addresses
     with (folder / "log").open("wb") as log:
         process = subprocess.Popen(
             [Path(sys.executable).with_name("pmp"), "up"], cwd=folder, env=variables, stdout=log, stderr=log
