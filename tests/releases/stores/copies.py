@@ -1,7 +1,7 @@
 """Open a copy of a store that a release wrote. ``story.py`` says what is in it.
 
 ``format1`` is from the code before release 0.1.0 (73ce432), ``format2`` from release 0.1.0 (e17a9e0),
-``format3`` from release 0.2.0 (171360f).
+``format3`` from release 0.2.0 (171360f), ``format4`` from release 0.3.0 (f2ab0e34).
 
     @pytest.mark.parametrize("name", STORES)
     async def test_something(name, empty_store_url, tmp_path):  # runs on both engines
@@ -92,7 +92,7 @@ class Upgraded:
         key = self.processor.programme.vault.sealing_key
         sealed = {
             name: key.seal(body[name], sender=sender, kind=kind, message_id=message_id, sealed_at=self.clock.now)
-            for name in body.keys() & {"password", "token"}
+            for name in body.keys() & {"password", "token", "code"}
         }
 
         async def receive(_envelope, answer):

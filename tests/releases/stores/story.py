@@ -6,6 +6,7 @@ All people are made up. Messages are plain JSON, so every release can read the s
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from hashlib import sha256
 from pathlib import Path
 
 FIRST_DAY = datetime(2026, 6, 8, 14, 0, tzinfo=UTC)
@@ -14,6 +15,11 @@ ADMIN = {"administrator": "admin@example.org"}
 PASSWORD, NEW_PASSWORD = "Right-Horse", "Other-Horse"
 PHARMACY, PRESCRIBER = "BX1234563", "AS1234563"
 OXYCODONE, LORAZEPAM, FROM_DIRECTORY, NOT_LOADED = "00406051201", "00228207801", "99901000101", "99999999999"
+ADDED_PUBLISHER = "example-pharmacy"
+SEED = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
+RECOVERY_CODES = [f"ABCD-EFGH-JKLM-NPQ{letter}" for letter in "ABCDEFGHJK"]
+SESSIONS = {name: sha256(name.encode()).hexdigest() for name in ("doctor", "guarded")}
+"""By account: its open session. The account ``guarded`` has a second factor, and has used its first recovery code."""
 FORMS = {
     "Physician (MD/DO)": {
         "dea_number": PRESCRIBER, "npi": "1234567893", "csp_number": "CSP.0012345", "employer_address": "1 Example Street",
@@ -100,6 +106,10 @@ async def tell(release):
     await _help_desk(release)
     await _files(release)
     await _unfinished_messages(release)
+    if release.version >= (0, 3):
+        await _sessions(release)
+        await _imports(release)
+        await release.add_publisher(ADDED_PUBLISHER, PHARMACY)
 
 
 async def _apply(release, name, role="Pharmacist", *, verdict="accepted", **more):
@@ -244,3 +254,28 @@ async def _unfinished_messages(release):
     await release.send("registration.submitted", registration("unlucky"), message_id="dead-registration", **dead)
     password = {"account_id": "changer", "password": NEW_PASSWORD}
     await release.send("account.password_set", password, message_id="dead-old-sealing", old_sealing=True, **dead)
+
+
+async def _sessions(release):
+    await _apply(release, "guarded")
+    await _decide(release, "guarded", "approve")
+    factor = {"seed": SEED, "code": release.code_of(SEED), "recovery_codes": " ".join(RECOVERY_CODES)}
+    await release.send("account.factor_added", {"account_id": "guarded"} | factor)
+    for name, more in (("doctor", {}), ("guarded", {"code": RECOVERY_CODES[0]})):
+        login = {"address": f"{name}@example.org", "password": PASSWORD, "session": SESSIONS[name]}
+        await release.send("account.login_attempted", login | more)
+
+
+async def _imports(release):
+    """Bring an account without a password, and the fill RX30 of PAT WILLOW, which is not yet projected."""
+    await release.send("import.started", {"what": "accounts", "operator": "operator", "why": "The switch."})
+    account = {"account_id": "imported", "email": "imported@example.org", "role": "Pharmacist", "state": "active"}
+    account |= {"approved_on": "2021-03-04"} | registration("imported")["applicant"]
+    fill = (
+        f"PHA***{PHARMACY}~PAT*******WILLOW*PAT****1 EXAMPLE ST**HARTFORD*CT*06103**19700131*F~"
+        f"DSP*00*RX30*20260301*0*20260302*0*01*{OXYCODONE}*30*15******04~PRE**{PRESCRIBER}***BIRCH*KIM"
+    )
+    form = {"version": "4.2", "separator": "*", "terminator": "~", "extracted_at": "2026-06-01T06:00:00Z"}
+    for kind, body in (("import.accounts", {"rows": [account]}), ("import.fills", form | {"rows": [fill]})):
+        answer = await release.send(kind, body)
+        assert answer["result"]["stored"] == 1, answer

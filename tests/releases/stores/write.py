@@ -57,6 +57,11 @@ else:
     from workers.scheduling.scheduler import Scheduler
     from workers.sending.mail import MailSender
 
+VERSION = tuple(map(int, tomllib.loads(Path("pyproject.toml").read_text())["project"]["version"].split(".")))
+if VERSION >= (0, 3):
+    from handlers.one_time_codes import code_at
+    from store.dispensing import publishers
+
 HERE = Path(__file__).parent
 RUN_ONCE = "turn" if IS_FORMAT_1 else "run_once"
 
@@ -71,6 +76,7 @@ class Release:
     now: datetime = datetime(2026, 1, 1, tzinfo=UTC)
     told: dict[str, Any] = field(default_factory=lambda: {"patient_ids": {}, "links": {}, "reports": {}})
     is_format_1: bool = IS_FORMAT_1
+    version: tuple[int, ...] = VERSION
     sent: int = 0
 
     def __post_init__(self):
@@ -86,7 +92,7 @@ class Release:
         self.sent += 1
         message_id = properties.pop("message_id", f"m-{self.sent}")
         if isinstance(body, dict):
-            for name in body.keys() & {"password", "token"}:
+            for name in body.keys() & {"password", "token", "seed", "code", "recovery_codes"}:
                 body = body | {name: self._sealed(body[name], sender, kind, message_id, old_sealing)}
             body = json.dumps(body).encode()
         properties = {"content_type": JSON, "reply_to": f"{sender}.answers"} | properties
@@ -103,6 +109,13 @@ class Release:
         if old_sealing:
             return key.encrypt(f"{message_id}\0{secret}")
         return key.seal(secret, sender=sender, kind=kind, message_id=message_id, sealed_at=self.now)
+
+    def code_of(self, seed):
+        return code_at(seed, self.now)
+
+    async def add_publisher(self, name, dispenser):
+        """Store what `pmp publishers add` stores. The command itself needs a broker."""
+        await self.store.write(lambda tx: publishers.add(tx, name, [dispenser]))
 
     async def report(self, question):
         """Ask for a history, and remember the answer as the user read it."""
