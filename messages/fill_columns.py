@@ -63,6 +63,15 @@ _AT: Final = {column: place for place, column in enumerate(COLUMNS)}
 _CONTROLS: Final = dict.fromkeys((*range(32), 127), " ")
 _ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
 _LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
+_WITH_POINT: Final = re.compile(r"[0-9]+\.0")
+"""How pandas and some databases write a column of whole numbers that has an empty cell."""
+_DIGITS_AT: Final = tuple(
+    _AT[column]
+    for column in (
+        *_LONG_NUMBERS, "dispenser.ncpdp", "prescriber.phone", "patient.zip", "patient.phone", "patient.species",
+        "product_qualifier", "payment_type", "status",
+    )
+)  # fmt: skip
 _SHORT_ZIP_DIGITS: Final = (3, 4, 7, 8)
 _REMEDY: Final = f"Export the column as text. If the value is right, write true in the column {AS_IS}"
 
@@ -93,13 +102,16 @@ class FillRows:
         cells = [*row, ""]  # the last stands for ASAP fields without a column
         if not "".join(cells).isprintable():
             cells = [cell.translate(_CONTROLS) for cell in cells]
+        is_as_is = cells[_AT[AS_IS]].lower() == "true"
+        for place in () if is_as_is else _with_point(cells):
+            cells[place] = cells[place].removesuffix(".0")
         status, ingredients = cells[_AT["status"]], cells[_AT[INGREDIENTS]]
         cells[_AT["status"]] = STATUSES.get(status.lower() or "new") or status.zfill(2)
         cells[_AT["product_qualifier"]] = cells[_AT["product_qualifier"]] or (COMPOUND if ingredients else NDC)
         for place in self._date_places:
             if cells[place]:
                 cells[place] = self._days[cells[place]]
-        if cells[_AT[AS_IS]].lower() != "true":
+        if not is_as_is:
             self._check_numbers(cells)
         *texts, air = (
             f"{name}{SEPARATOR}{SEPARATOR.join(pick(cells)).rstrip(SEPARATOR)}" for name, pick in self._segments.items()
@@ -115,7 +127,7 @@ class FillRows:
             self.text_of(row)
         except WrongCell:
             return True
-        return False
+        return bool(_with_point(row))
 
     def _asap_day(self, text: str) -> str:
         """Return CCYYMMDD. What is no date stays, and the checks of the record judge it."""
@@ -163,6 +175,10 @@ def cells_in(record: CutRecord, extracted_at: datetime) -> list[str]:
 
 def _picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]:
     return itemgetter(*(_AT.get(JSON_NAMES.get(field.name, ""), len(COLUMNS)) for field in table(VERSION)[segment]))
+
+
+def _with_point(cells: Sequence[str]) -> list[int]:
+    return [place for place in _DIGITS_AT if "." in cells[place] and _WITH_POINT.fullmatch(cells[place])]
 
 
 def _is_at_home(country: str) -> bool:

@@ -39,7 +39,8 @@ _MUST_BE: Mapping[str, str] = MappingProxyType(
     {
         "DSP01": "must be new, revise or void",
         "DSP02": f"must have 1 to {NUMBER_MAX} characters on one line",
-        "DSP05": "must be a real day that is not in the future, like 2021-01-31 or in the date_format of --columns",
+        "DSP05": "must be a real day that is not in the future, with a year of four digits, "
+        "like 2021-01-31 or in the date_format of --columns",
         "DSP06": "must be a whole number from 0 to 99",
         "DSP09": "must be a number above zero, like 30 or 2.5",
         "DSP13": "must be empty, or a whole number from 0 to 99",
@@ -149,7 +150,10 @@ def _check_usable(record: Record, *, is_zero: bool) -> None:
     if not record.pat[7].strip():
         raise RowRefused(JSON_NAMES["PAT07"], "is missing")
     if not record.born_on:
-        raise RowRefused(JSON_NAMES["PAT18"], "must be a real day, like 1980-01-31 or in the date_format of --columns")
+        raise RowRefused(
+            JSON_NAMES["PAT18"],
+            "must be a real day with a year of four digits, like 1980-01-31 or in the date_format of --columns",
+        )
 
 
 def prepare_fills(message: ImportFills, context: PrepareContext) -> ReadFills:

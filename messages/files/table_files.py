@@ -27,6 +27,7 @@ class Part:
     name: str
     lines: Iterator[str]
     may_be_other: bool = False
+    is_sheet: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +57,7 @@ def parts_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Part]]
             if stream in workbooks:
                 sheets = stack.enter_context(sheets_of(stream, ArchiveLimits(limits.bytes_max // len(workbooks))))
                 prefix = f"{name}, sheet" if name else "sheet"
-                parts += [Part(f"{prefix} {title}", lines, may_be_other=True) for title, lines in sheets]
+                parts += [Part(f"{prefix} {title}", lines, may_be_other=True, is_sheet=True) for title, lines in sheets]
             elif path.stem == "readme":
                 continue
             elif path.suffix in _TABLES:
@@ -81,7 +82,7 @@ def open_table(file: IO[bytes], layouts: Sequence[Layout], limits: ArchiveLimits
         errors: list[tuple[str, Permanent]] = []
         for part in parts:
             try:
-                tables.append((part.name, Table(part.lines, layouts)))
+                tables.append((part.name, Table(part.lines, layouts, is_sheet=part.is_sheet)))
             except Permanent as error:
                 if len(parts) == 1:
                     raise

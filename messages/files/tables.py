@@ -32,12 +32,14 @@ class Layout:
         required: the columns without which a table is not of this kind.
         optional: columns that count as empty if the table lacks them.
         is_row_a_line: no cell has a line end, so a quotation mark that is never closed is part of the text.
+        advice: a sentence for somebody whose header does not fit.
     """
 
     name: str
     required: tuple[str, ...]
     optional: tuple[str, ...] = ()
     is_row_a_line: bool = False
+    advice: str = ""
 
     @property
     def columns(self) -> tuple[str, ...]:
@@ -64,12 +66,13 @@ class Table:
     """A table of one of several layouts. Its rows can be read once.
 
     ``absent`` has the optional columns that it lacks, and ``unknown`` the names in its header that the layout lacks.
+    ``is_sheet``: the lines come from a workbook. It stores no empty cells, so no row is too short.
 
     Raises:
         Invalid: no header fits, or, while rows are read, a quotation has no end or the last line is cut off.
     """
 
-    def __init__(self, lines: Iterable[str], layouts: Sequence[Layout]) -> None:
+    def __init__(self, lines: Iterable[str], layouts: Sequence[Layout], *, is_sheet: bool = False) -> None:
         self._lines = iter(lines)
         header = _find_header(self._lines, layouts)
         self.layout, self.width = header.layout, len(header.cells)
@@ -80,7 +83,7 @@ class Table:
             if names.count(name) > 1:
                 raise fault(header.line, "header", f"has the column {column} twice")
         self._places = [names.index(name) if name in names else self.width for name in wanted]
-        self._width_min = max(self._places[: len(self.layout.required)]) + 1
+        self._width_min = 0 if is_sheet else max(self._places[: len(self.layout.required)]) + 1
         self.absent = tuple(column for column in self.layout.optional if _comparable(column) not in names)
         self.unknown = tuple(cell.strip() for cell in header.cells if _comparable(cell) not in ("", *wanted))
 
@@ -176,10 +179,16 @@ def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
                 if header.found:
                     near.append(header)
     if not near:
-        error = fault(1, "header", f"is no header of {' or '.join(layout.name for layout in layouts)}")
+        error = _wrong_header(1, f"is no header of {' or '.join(layout.name for layout in layouts)}", layouts[0])
         raise NoHeader(error.text, faults=error.faults)
     best = max(near, key=lambda header: header.found)
-    raise fault(best.line, "header", f"lacks {', '.join(best.missing)}, which {best.layout.name} must have")
+    raise _wrong_header(best.line, f"lacks {', '.join(best.missing)}, which {best.layout.name} must have", best.layout)
+
+
+def _wrong_header(line: int, text: str, layout: Layout) -> Invalid:
+    if not layout.advice:
+        return fault(line, "header", text)
+    return fault(line, "header", f"{text}. Its header needs {', '.join(layout.required)}. {layout.advice}")
 
 
 def _cells(text: str, separator: str) -> list[str]:

@@ -15,6 +15,7 @@ _ROUNDED: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\t\r\n]+")
 _TIME: Final = re.compile(r"[ T](\d{1,2}):(\d\d)(?::(\d\d)(?:\.\d+)?)? ?([AP]M)?$", re.IGNORECASE)
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
+_DAY_FIRST: Final = re.compile(r"(?:1[3-9]|2[0-9]|3[01])([-/])(?:0?[1-9]|1[0-2])\1[0-9]{4}(?![0-9])")
 LOST_ZEROS: Final = "is too short. A spreadsheet may have dropped its leading zeros: format the column as text"
 
 
@@ -60,6 +61,11 @@ def yes_or_no(text: str) -> bool:
 def entries(text: str) -> list[str]:
     """Return the entries of a list, which semicolons or commas separate."""
     return [entry.strip() for entry in re.split("[;,]", text) if entry.strip()]
+
+
+def has_day_first(text: str) -> bool:
+    """Return whether a date can only be read with the day first, as 25/03/2021."""
+    return _DAY_FIRST.match(text) is not None
 
 
 @dataclass(frozen=True, slots=True)

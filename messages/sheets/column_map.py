@@ -13,6 +13,10 @@ from messages.files.tables import Layout
 from messages.sheets.sheet import Column, Sheet
 
 _KEYS: Final = ("date_format", "columns", "values", "defaults")
+_ADVICE: Final = (
+    'If the file has other names, list them in a TOML file under [columns], as our_name = "Their Name", '
+    "and add --columns with that file"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +56,7 @@ class ColumnMap:
             f"a table of {sheet.name}",
             tuple(self.name_of(one.name) for one in required),
             tuple(f"{one.name} (not mapped)" if one.name in taken else one.name for one in optional),
+            advice=_ADVICE,
         )
         return layout, (*required, *optional)
 

@@ -33,6 +33,11 @@ class Column:
     type: Any
     is_required: bool
 
+    @property
+    def has_dates(self) -> bool:
+        """Return whether its cells are days or moments."""
+        return self.type in (date, datetime, AwareDatetime)
+
 
 @dataclass(frozen=True)
 class Sheet:

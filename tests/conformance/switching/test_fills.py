@@ -250,6 +250,39 @@ async def test_damage_by_a_spreadsheet_is_named_and_a_dry_run_finds_the_same(on_
     assert (stored, len(batch.origins), len(batch.refused)) == (1, 1, 5)
 
 
+async def test_a_row_of_a_workbook_may_end_before_a_mapped_column(on_sqlite):
+    book, file = Workbook(), io.BytesIO()
+    book.active.append([*HEADER.split(","), "Date Sold", "Remarks"])
+    book.active.append(ROW.split(","))
+    book.save(file)
+    assert await on_sqlite.imports(file.getvalue(), ColumnMap(columns={"sold_on": "Date Sold"})) == (1, 0, [])
+
+
+async def test_a_vendors_header_without_a_map_names_the_columns_and_the_way_out(on_sqlite):
+    with pytest.raises(Malformed, match=r"needs prescription_number, filled_on, .*--columns"):
+        await on_sqlite.imports("Rx Number,Date Filled\n1,3/4/2021\n")
+
+
+async def test_numbers_that_pandas_wrote_with_a_point_give_the_same_fill(on_sqlite):
+    row = ROW.replace("RX1", "1001.0").replace("06103,AS1234563,4", "10001.0,AS1234563,4.0")
+    table = f"{HEADER},prescriber.npi,as_is\n{row},1234567893.0,\n"
+    table += f"{row.replace('00093005801', '93005801.0')},,\n{row.replace('1001.0', '7.0')},,true\n"
+    assert await on_sqlite.imports(table) == (2, 0, [(3, "product_id")])
+    assert await on_sqlite.fills("prescription_number, prescriber_npi") == [("1001", "1234567893"), ("7.0", "")]
+
+
+async def test_one_date_with_the_day_first_stops_a_table_before_any_row_is_misread(on_sqlite):
+    ambiguous = ROW.replace("5/1/2026,5/2/2026", "04/03/2021,04/03/2021").replace("2/14/1980", "02/01/1980")
+    last = ambiguous.replace("RX1,04/03/2021,04/03/2021", "RX2,04/03/2021,25/03/2021 14:30")
+    table = "\n".join([HEADER, *[ambiguous] * 3000, last])
+    with pytest.raises(Malformed, match=r"line 3002, filled_on: has the day before the month.*date_format") as error:
+        await on_sqlite.imports(table)
+    assert "25/03" not in error.value.text
+    assert await on_sqlite.fills("filled_on") == []
+    await on_sqlite.imports(f"{HEADER}\n{ambiguous}\n{last}", ColumnMap("%d/%m/%Y"))
+    assert await on_sqlite.fills("filled_on") == [("2021-03-04",), ("2021-03-25",)]
+
+
 async def test_a_row_that_is_no_record_is_refused_alone(switch):
     good = "~".join(asap_files.segments(asap(fill()))[2:7])
     texts = ("", "PHA*~PAT*~DSP*", f"{good}~PRE*1", good.replace("Alder", "Al\0der"), good)

@@ -15,8 +15,9 @@ from messages.errors import FieldFault, Invalid, Malformed, Permanent
 from messages.files.archives import ArchiveLimits
 from messages.files.documents import toml_of
 from messages.files.table_files import FoundTable, open_table
+from messages.files.tables import Table
 from messages.import_ import Batch
-from messages.sheets.cells import Calendar
+from messages.sheets.cells import Calendar, has_day_first
 from messages.sheets.column_map import ColumnMap, column_map_of
 from messages.sheets.sheet import Column, RowReader, Sheet
 from workers.cli.files import read
@@ -31,6 +32,10 @@ BATCH_BYTES: Final = 800_000
 NOT_WHOLE: Final = (
     "The row has too many or too few cells, so they may be in the wrong columns. Compare it with the original line, "
     "and clear the cell behind this one"
+)
+_DAY_FIRST: Final = (
+    "has the day before the month, so a date like 04/03/2021 in this file could mean two days. Nothing was imported. "
+    'Write date_format = "%d/%m/%Y" into a file, and name it with --columns. If only this cell is wrong, write "%m/%d/%Y".'
 )
 
 
@@ -91,13 +96,26 @@ class SheetReader:
         """Say what will not be read of a file.
 
         Raises:
-            Malformed: it cannot be read, or lacks a required column.
+            Malformed: it cannot be read, lacks a required column, or has the day first without a ``date_format``.
         """
         with self._opened(file) as (_, found):
             if unknown := [name for name in found.table.unknown if name not in OWN_COLUMNS]:
                 hint(f"{file}: These columns are not imported: {', '.join(unknown)}. --columns can map them.")
             if found.left_out:
                 hint(f"{file}: These parts are not imported: {'; '.join(found.left_out)}.")
+            if not self.column_map.date_format:
+                self._check_order_of_dates(found.table)
+
+    def _check_order_of_dates(self, table: Table) -> None:
+        """Read the whole table, because its last row may show that the dates of the first would be misread."""
+        layout, columns = self.column_map.layout_of(self.sheet)
+        places = [
+            place for place, one in enumerate(columns) if one.has_dates and layout.columns[place] not in table.absent
+        ]
+        for line, cells, is_whole in table if places else ():
+            for place in places:
+                if is_whole and has_day_first(cells[place]):
+                    raise Malformed(f"line {line}, {layout.columns[place]}: {_DAY_FIRST}")
 
     def batches(self, file: Path) -> Iterator[ReadBatch]:
         """Yield the rows of a file.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import date, datetime
 from functools import cached_property
 from itertools import groupby
 from operator import attrgetter, itemgetter
@@ -45,7 +45,8 @@ class _FillSheet(Sheet):
     @cached_property
     def columns(self) -> tuple[Column, ...]:
         """Return all columns, in the order of an export."""
-        return tuple(Column(name, (name,), str, name in fill_columns.REQUIRED) for name in COLUMNS)
+        types = dict.fromkeys(fill_columns.DATES, date) | {EXTRACTED_AT: datetime}
+        return tuple(Column(name, (name,), types.get(name, str), name in fill_columns.REQUIRED) for name in COLUMNS)
 
 
 FILLS: Final = _FillSheet("fills", ImportFills)

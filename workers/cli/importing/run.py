@@ -81,7 +81,8 @@ async def run_import(
         check_header(file)
     if settings.programme.begins_on is None:
         hint(
-            "warning: PMP_PROGRAMME__BEGINS_ON is not set. Without it, imported data leads to reminders and missed duties."
+            "warning: PMP_PROGRAMME__BEGINS_ON is not set for this command. "
+            "If the workers lack it too, imported data leads to reminders and missed duties."
         )
     counts, refused = Counts(), RefusedRows(options.refused_to or files[0].parent, what)
     refused.check_folder()
@@ -147,8 +148,9 @@ def _report(what: str, counts: Counts, files: Sequence[Path], options: Options) 
     if options.json:
         print_json({"what": what, "dry_run": options.dry_run, **asdict(counts), "refused_files": list(map(str, files))})
         return
+    advice = "Import your own file, not this list" if options.dry_run else "Correct them there, and import that file"
     for file in files:
-        say(f"Refused rows, with line and reason: {file}. Correct them there, and import that file.")
+        say(f"Refused rows, with line and reason: {file}. {advice}.")
     if options.dry_run:
         say("Nothing was sent. Conflicts with other rows and with stored data show only in the import.")
         say(f"{counts.read:,} read = {counts.stored:,} without a fault + {counts.refused:,} refused")

@@ -303,6 +303,15 @@ def test_a_wrong_map_stops_the_import_before_anything_is_sent(tmp_path, text, to
         SheetReader(ACCOUNTS, load_column_map(tmp_path / "map.toml", ACCOUNTS), UTC).check_header(file)
 
 
+@pytest.mark.parametrize(
+    ("sheet", "row", "column"), [(ACCOUNTS, account("DOC"), "approved_on"), (REVIEWS, review("DOC"), "reviewed_at")]
+)
+def test_any_table_with_the_day_first_needs_a_date_format(tmp_path, sheet, row, column):
+    file = spreadsheet(tmp_path / "table.csv", [row | {column: day} for day in ("4-3-2021", "25-3-2021")])
+    with pytest.raises(Malformed, match=f"line 3, {column}: has the day before the month"):
+        SheetReader(sheet, ColumnMap(), UTC).check_header(file)
+
+
 @pytest.mark.parametrize("sheet", [ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS], ids=lambda sheet: sheet.name)
 def test_an_import_reads_what_an_export_writes(tmp_path, sheet):
     message = sheet.batch.model_validate_json(sheet.batch.sample.replace("Example Office", "=Example"))
