@@ -22,11 +22,17 @@ from messages.message import GROUPS, Message, kinds
 ADDED_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
 """The name of an added user. It has no dot, because the user ``a`` owns the queues ``a.…``."""
 _ADDED_FAMILY: Final = "dispensation."
+_OF_SERVERS: Final = "dispensation.uploads_delayed"
+"""It calls an operator, which no pharmacy may do."""
 
 
 def added_kinds() -> tuple[str, ...]:
     """Return the kinds that an added user may send."""
-    return tuple(kind for kind in kinds() if kind.startswith(_ADDED_FAMILY))
+    return tuple(kind for kind in kinds() if _is_for_added(kind))
+
+
+def _is_for_added(kind: str) -> bool:
+    return kind.startswith(_ADDED_FAMILY) and kind != _OF_SERVERS
 
 
 class Publishers:
@@ -104,7 +110,9 @@ class Publishers:
             )
         if not self._may_send(envelope.sender, envelope.kind):
             if envelope.sender in self._added:
-                raise NotAuthorised(f"This sender may send only {_ADDED_FAMILY}* (rule 61).", field="type")
+                raise NotAuthorised(
+                    f"This sender may send only {_ADDED_FAMILY}*, without {_OF_SERVERS} (rule 61).", field="type"
+                )
             raise NotAuthorised(
                 "This sender may not send messages of this kind (rule 61). "
                 f"The setting PMP_PUBLISHERS says what the broker user {envelope.sender} may send.",
@@ -128,7 +136,7 @@ class Publishers:
             )
 
     def _may_send(self, user: str, kind: str) -> bool:
-        return kind.startswith(_ADDED_FAMILY) if user in self._added else self._is_in_table(user, kind)
+        return _is_for_added(kind) if user in self._added else self._is_in_table(user, kind)
 
     def _may_speak_for(self, user: str, group: str) -> bool:
         return group == "anyone" or group in self._speaks_for.get(user, ())

@@ -53,7 +53,8 @@ class DispenserRegistered(Message):
     """A dispenser is new, or its data changed (rules 42 and 61).
 
     The message replaces all earlier data. ``submitters`` are the broker users that may send records for the dispenser. If the
-    list is empty, nobody may. ``facility`` decides about exemptions (rule 43).
+    list is empty, nobody may. Only logins from ``pmp publishers add`` stay until ``pmp publishers remove``.
+    ``facility`` decides about exemptions (rule 43).
     """
 
     rights = allow()

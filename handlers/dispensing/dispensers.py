@@ -8,7 +8,7 @@ from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
 from messages.dispenser import DispenserClosed, DispenserExemptionDeclared, DispenserExemptionEnded, DispenserRegistered
-from store.dispensing import dispensers
+from store.dispensing import dispensers, publishers
 from store.dispensing.dispensers import Dispenser
 
 UNKNOWN = Defer("dispenser_unknown", "No dispenser of this number is registered.")
@@ -23,6 +23,7 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     if len(owners) > 1:
         raise Refuse("number_taken", "Its numbers belong to more than one registered dispenser.", field="dea")
     (dispenser,) = owners or {numbers[0]}
+    submitters = tuple(dict.fromkeys((*message.submitters, *await publishers.added_for(context.tx, dispenser))))
     particulars = Dispenser(
         dispenser,
         message.name,
@@ -32,13 +33,13 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
         message.npi or "",
         message.ncpdp or "",
         message.contact_email,
-        message.submitters,
+        submitters,
         message.contact_phone or "",
     )
     await dispensers.register(context.tx, particulars, on=context.today, seq=context.seq)
     context.publish("dispenser.registered", {"dispenser": dispenser, "kind": message.dispenser_kind})
     result: dict[str, JsonValue] = {"dispenser": dispenser}
-    if not message.submitters:
+    if not submitters:
         result["warning"] = (
             "Nobody may report for this dispenser: name its broker users in the field submitters (rule 61)."
         )

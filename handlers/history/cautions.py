@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import date
 from typing import Final
 
 from handlers.history.supplies import Dispensed, Dispensings
@@ -50,6 +51,17 @@ def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:
         "The pharmacy reported a person, but also an animal's name. This report counts it for the person. Ask the pharmacy."
     )
     return (Caution(code="possible_animal", text=text, fills=tuple(names)),)
+
+
+def about_switch(first_day: date, today: date) -> tuple[Caution, ...]:
+    """Return a caution for every reader while pharmacies still report to the earlier system."""
+    if today >= first_day:
+        return ()
+    text = (
+        f"Pharmacies must report to this system from {first_day:%B %-d, %Y}. "
+        "Until then, the newest fills may be only in the earlier system."
+    )
+    return (Caution(code="before_first_day", text=text),)
 
 
 def about_missing(read: Dispensings, similar: Sequence[Similar]) -> list[Caution]:

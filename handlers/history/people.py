@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from datetime import date
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import date, timedelta
 from functools import lru_cache
 from itertools import groupby
 
+from handlers.dispensing.deadlines import owed_after
 from handlers.history.originals import Original
 from handlers.history.supplies import Dispensed
 from handlers.names import repaired
 from handlers.patient_keys import Person
+from handlers.policy import Policy
 from handlers.reviews.namesakes import animal_in, animal_named, middle_words
 from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPatient, Similar
 from messages.identifiers import NCPDP_LENGTH
@@ -144,6 +146,26 @@ async def pharmacies_of(tx: Transaction, found: Sequence[Dispensed]) -> dict[str
             reported_to=date.fromisoformat(known.covered_to) if known and known.covered_to else None,
         )
     return pharmacies
+
+
+async def with_duties(
+    tx: Transaction, pharmacies: Mapping[str, Pharmacy], policy: Policy, today: date
+) -> dict[str, Pharmacy]:
+    """Return the pharmacies so that none seems to owe a day before the first day of duty, or after it closed (rule 42)."""
+    return {
+        number: one.model_copy(update={"reported_to": await _reported_to(tx, number, one.reported_to, policy, today)})
+        for number, one in pharmacies.items()
+    }
+
+
+async def _reported_to(
+    tx: Transaction, number: str, covered_to: date | None, policy: Policy, today: date
+) -> date | None:
+    if covered_to is None or today < policy.first_day:
+        return None
+    covered_to = owed_after(covered_to, today, policy)
+    is_behind = covered_to < today - timedelta(days=1)
+    return None if is_behind and await dispensers.has_closed(tx, number, by=covered_to) else covered_to
 
 
 async def treatment_programmes(tx: Transaction, found: Sequence[Dispensed]) -> set[str]:

@@ -11,7 +11,14 @@ from handlers.history import cautions
 from handlers.history.fills import PAYMENTS, fill_of, is_for_animal
 from handlers.history.indicators import assessment_of, indicators_in, report_policy, thresholds_of
 from handlers.history.oversight import posted_alerts, who_looked
-from handlers.history.people import identities_of, pharmacies_of, prescribers_of, reported_patient, treatment_programmes
+from handlers.history.people import (
+    identities_of,
+    pharmacies_of,
+    prescribers_of,
+    reported_patient,
+    treatment_programmes,
+    with_duties,
+)
 from handlers.history.supplies import Dispensed, Dispensings, dispensed_to, shown_to
 from handlers.policy import Policy
 from handlers.reviews.assessment import Assessed, Span, assess
@@ -163,12 +170,17 @@ async def list_fills(
     """Return a report of these fills in this order, whoever the patients are."""
     is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
     identities = identities_of(sorted(found, key=lambda one: one.record.filled_on, reverse=True))
-    prescribers, pharmacies = prescribers_of(found), await pharmacies_of(tx, found)
+    today = policy.local_date(now)
+    prescribers, pharmacies = (
+        prescribers_of(found),
+        await with_duties(tx, await pharmacies_of(tx, found), policy, today),
+    )
     fills = tuple(
         fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
         for no, one in enumerate(found, start=1)
     )
     doubts = cautions.about_fills(fills, is_pending=complete_to is not None) + cautions.about_animals(found)
+    doubts += cautions.about_switch(policy.first_day, today)
     return HistoryReport(
         report_id=request.report_id,
         made_at=now.astimezone(policy.zone),

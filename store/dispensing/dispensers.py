@@ -107,6 +107,11 @@ async def by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, D
     return {row["number"]: _dispenser(row, exemptions[row["dispenser"]]) for row in rows}
 
 
+async def has_closed(tx: Transaction, number: str, *, by: date) -> bool:
+    """Return whether the dispenser with this number closed on that day or earlier."""
+    return await tx.row("dispensers.closed_by", number=number, day=by.isoformat()) is not None
+
+
 async def get(tx: Transaction, number: str) -> Dispenser | None:
     """Return the dispenser with this number, or None."""
     return ((await by_number(tx, [number])) or {}).get(number)

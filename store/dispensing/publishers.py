@@ -38,6 +38,12 @@ async def dispensers_of(tx: Transaction, name: str) -> Sequence[str]:
     return [row["dispenser"] for row in await tx.rows("publishers.dispensers", name=name)]
 
 
+async def added_for(tx: Transaction, dispenser: str) -> Sequence[str]:
+    """Return the added broker users that report for a dispenser. Until the transaction ends, nobody else changes them."""
+    row = await tx.row("publishers.submitters", dispenser=dispenser)
+    return sorted(await active_among(tx, json.loads(row["submitters"]))) if row else ()
+
+
 async def add(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
     """Let a broker user report for these registered dispensers, besides those that it has."""
     await tx.run("publishers.put", name=name, is_removed=0)
@@ -48,7 +54,12 @@ async def add(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
 async def remove(tx: Transaction, name: str) -> None:
     """End the right of a broker user, and take it from the submitters of all dispensers."""
     await tx.run("publishers.put", name=name, is_removed=1)
-    for dispenser in await dispensers_of(tx, name):
+    await take_from(tx, name, await dispensers_of(tx, name))
+
+
+async def take_from(tx: Transaction, name: str, dispensers: Collection[str]) -> None:
+    """Stop a broker user from reporting for these registered dispensers."""
+    for dispenser in sorted(dispensers):
         await _set_submitter(tx, dispenser, name, is_allowed=False)
 
 

@@ -31,6 +31,10 @@ SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp,
 FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE n.number IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
 
+-- name: closed_by
+SELECT d.dispenser FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
+WHERE n.number = :number AND d.closed_on <= :day
+
 -- name: any
 -- Whether any dispenser is registered. If not, the programme does not check dispensers.
 SELECT dispenser FROM dispensers LIMIT 1

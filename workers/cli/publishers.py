@@ -97,9 +97,22 @@ async def password(name: Name, /, *, why: Why, json: AsJson = False) -> None:
         _show(new)
 
 
-async def remove(name: Name, /, *, why: Why, json: AsJson = False) -> None:
+async def remove(
+    name: Name,
+    /,
+    *,
+    why: Why,
+    dispenser: Annotated[
+        list[str] | None,
+        Parameter(negative="", consume_multiple=True, help="Keep the login, and take only these dispensers from it."),
+    ] = None,
+    json: AsJson = False,
+) -> None:
     """Delete an added login. Its stored fills stay. Its messages that still wait become dead letters."""
     settings = site_settings()
+    if dispenser is not None:
+        await _take(settings, name, dispenser, decision(settings, why), json=json)
+        return
     decided, management = decision(settings, why), _management(settings, name)
 
     async def unit(tx: Transaction) -> None:
@@ -119,6 +132,25 @@ async def remove(name: Name, /, *, why: Why, json: AsJson = False) -> None:
         print_json({"name": name, "removed": True})
     else:
         say(f"{name} is removed.")
+
+
+async def _take(settings: Settings, name: str, numbers: Sequence[str], decided: Decision, *, json: bool) -> None:
+    if not numbers:
+        raise WrongUse("--dispenser needs at least one number.")
+
+    async def unit(tx: Transaction) -> Sequence[str]:
+        named = await _registered(tx, numbers)
+        await publishers.take_from(tx, name, named)
+        await _record(tx, "publisher limited", f"{name} not for {' '.join(named)}", decided)
+        return await publishers.dispensers_of(tx, name)
+
+    async with store_to_change(settings) as store:
+        await _require(store, name, ("active",))
+        reports_for = await store.write(unit)
+    if json:
+        print_json({"name": name, "removed": False, "dispensers": reports_for})
+    else:
+        say(f"{name} may report for {', '.join(reports_for) or 'no dispenser'}.")
 
 
 async def added_publishers(settings: Settings) -> Mapping[str, Sequence[str]]:

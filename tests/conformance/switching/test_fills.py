@@ -24,7 +24,7 @@ from messages.fill_columns import COLUMNS
 from messages.history import Animal
 from messages.import_ import ImportedRows, ImportFills
 from messages.sheets.column_map import ColumnMap
-from store.dispensing import registrants
+from store.dispensing import dispensers, registrants
 from tests.helpers import asap_files, records
 from tests.helpers.asap_writer import Style, write_transaction, write_void, write_zero_report
 from tests.helpers.databases import rows, sqlite_store
@@ -119,6 +119,33 @@ async def test_a_report_says_what_an_imported_fill_lacks(on_sqlite):
     await on_sqlite.office.read_all()
     (shown,) = (await on_sqlite.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report.fills
     assert (shown.marks, shown.mme_per_day) == (("imported", "written_on_unknown", "days_supply_unknown"), None)
+
+
+@pytest.mark.parametrize(
+    ("begins_in", "closed", "reported_to", "is_cautioned"),
+    [(1, False, None, True), (0, False, -1, False), (-9, False, -10, False), (-9, True, None, False)],
+)
+async def test_a_history_blames_no_pharmacy_for_days_without_a_duty(
+    store, tmp_path, begins_in, closed, reported_to, is_cautioned
+):
+    today = OFFICE.policy.local_date(Office(store, OFFICE).now)
+    policy = OFFICE.policy.model_copy(update={"begins_on": today + timedelta(days=begins_in)})
+    switch = Switch(store, tmp_path, replace(OFFICE, policy=policy))
+    dea, imported_on = asap_files.PHARMACY["PHA03"], today - timedelta(days=30)
+
+    async def register(tx):
+        one = dispensers.Dispenser(dea, "OLD TOWN", "pharmacy", "", dea, "", "", "p@example.org", ())
+        await dispensers.register(tx, one, on=imported_on, seq=1)
+        if closed:
+            await dispensers.close(tx, dea, closed_on=date(2026, 5, 3), today=imported_on)
+
+    await store.write(register)
+    await open_account(store, "ADA", PRESCRIBER, dea="AS1234563")
+    await switch.imports(asap(fill()))
+    await switch.office.read_all()
+    report = (await switch.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report
+    assert [one.reported_to for one in report.pharmacies] == [reported_to and today + timedelta(days=reported_to)]
+    assert ("before_first_day" in {one.code for one in report.cautions}) == is_cautioned
 
 
 async def test_refused_records_can_be_corrected_and_keep_their_place_in_the_order(on_sqlite):

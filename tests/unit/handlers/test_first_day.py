@@ -12,7 +12,8 @@ from handlers.reviews.projection import numbers_of
 from handlers.reviews.treatments import with_reviews
 from handlers.sweeps import ChoreSweep, sweeps
 from messages.dispensation import DispensationZeroReported
-from store.dispensing import dispensers
+from messages.dispenser import DispenserRegistered
+from store.dispensing import dispensers, publishers
 from store.reviews import treatments
 from store.reviews.treatments import Treatment
 from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, load_drugs, register
@@ -116,3 +117,15 @@ def test_the_setting(monkeypatch, text, day):
     policy = load_settings().programme
     assert policy.begins_on == day
     assert (numbers_of(policy) == numbers_of(Policy())) == (day is None)
+
+
+async def test_a_new_registration_keeps_an_added_login_until_it_is_removed(state):
+    async def submitters_after_registering():
+        fields = {"name": "NEW NAME", "dispenser_kind": "pharmacy", "contact_email": "pharmacy@example.org"}
+        await state.send(DispenserRegistered(dea="AB1234563", submitters=("new",), **fields))
+        return (await state.store.read(lambda tx: dispensers.get(tx, "AB1234563"))).submitters
+
+    await state.store.write(lambda tx: publishers.add(tx, "chain", ["AB1234563"]))
+    assert await submitters_after_registering() == ("new", "chain")
+    await state.store.write(lambda tx: publishers.remove(tx, "chain"))
+    assert await submitters_after_registering() == ("new",)

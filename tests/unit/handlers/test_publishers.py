@@ -109,3 +109,11 @@ def test_rule_61_the_process_does_not_start_without_the_groups_of_a_portal() -> 
 def test_rule_61_a_message_without_user_id_is_refused() -> None:
     with pytest.raises(NotAuthorised, match="user_id"):
         PUBLISHERS.check(Envelope("m1", "ticket.opened", UNKNOWN_SENDER, b"{}"))
+
+
+def test_an_added_login_cannot_raise_the_needs_of_an_sftp_server() -> None:
+    publishers = Publishers({})
+    publishers.learn({"chain"}, {"chain"})
+    publishers.check(Envelope("m1", "dispensation.file_submitted", "chain", b""))
+    with pytest.raises(NotAuthorised):
+        publishers.check(Envelope("m2", "dispensation.uploads_delayed", "chain", b"{}"))

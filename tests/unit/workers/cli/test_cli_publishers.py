@@ -66,6 +66,15 @@ def test_a_second_add_brings_more_dispensers_and_keeps_the_password(broker, pmp)
     assert broker["users/chain"]["password"] == first["password"]
 
 
+def test_one_dispenser_can_be_taken_from_a_login(broker, pmp):
+    add(pmp, "chain", "AB1234563", "AS1234563")
+    code, said, *_ = pmp("publishers", "remove", "chain", "--dispenser", "ab1234563", "--why", "Sold")
+    assert (code, said) == (0, "chain may report for AS1234563.\n")
+    for wrong in (["BB1234563"], []):
+        assert pmp("publishers", "remove", "chain", "--why", "Sold", "--dispenser", *wrong)[0] != 0
+    assert "users/chain" in broker
+
+
 def test_a_removal_without_the_broker_ends_the_right_and_can_be_finished(broker, pmp):
     add(pmp, "chain", "AB1234563")
     broker["away"] = True
