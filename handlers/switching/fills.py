@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from types import MappingProxyType
 from typing import Final
 
@@ -82,8 +83,8 @@ class _RowReader:
         self._reader = RecordReader(frame, "4.2" if self._is_old else message.version, rules, self._ledger)
         self._escapes = Escapes(message.separator, message.terminator)
         self._starts = [f"{name}{message.separator}" for name in ("PHA", "PAT", "DSP")]
-        self._pharmacy_of = Memo(self._read_pharmacy)
         self.pharmacies: list[Pharmacy] = []
+        self._pharmacy_of = Memo(partial(_read_pharmacy, self._reader, self._ledger, self.pharmacies))
         self.refused: list[RefusedRow] = []
 
     def records(self) -> Iterator[Record]:
@@ -120,11 +121,11 @@ class _RowReader:
             _check_usable(record, is_zero=patient.is_zero)
         return record if record.written_on else record._replace(written_on=record.filled_on)
 
-    def _read_pharmacy(self, text: str) -> Pharmacy:
-        pha = self._reader.segments["PHA"].read_plain(text)
-        pharmacy = read_pharmacy(pha, self._reader.checks.pharmacy(pha), len(self.pharmacies), 0, self._ledger)
-        self.pharmacies.append(pharmacy)
-        return pharmacy
+
+def _read_pharmacy(reader: RecordReader, ledger: Ledger, known: list[Pharmacy], text: str) -> Pharmacy:
+    pha = reader.segments["PHA"].read_plain(text)
+    known.append(read_pharmacy(pha, reader.checks.pharmacy(pha), len(known), 0, ledger))
+    return known[-1]
 
 
 def _as_of_today(record: Record) -> Record:

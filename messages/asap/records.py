@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import date
+from functools import partial
 from typing import Final, NamedTuple
 
 from messages.asap.dispensing import NDC, VOID, DispensingChecks, small_number
@@ -85,7 +86,7 @@ class RecordReader:
             for name in table(version)
         }
         self._air_dates = tuple(field.position for field in table(version)["AIR"] if field.type == "DT")
-        self._prescribers = Memo(self._read_prescriber)
+        self._prescribers = Memo(partial(_read_prescriber, self.segments["PRE"], self.checks))
         self._numbers = Memo(lambda text: small_number(text, 999) or 0)
         self._today = rules.today.strftime("%Y%m%d")
         self._ancient = date(rules.today.year - 120, 12, 31).strftime("%Y%m%d")
@@ -223,20 +224,6 @@ class RecordReader:
         )
         return tuple(fault for fault in noted if fault is not None)
 
-    def _read_prescriber(self, text: str) -> Checked:
-        pre, is_clean = self.segments["PRE"].read(text)
-        npi, dea = pre[1], pre[2]
-        if (
-            is_clean
-            and (dea or (npi and not pre[3]))
-            and (not dea or self.checks.dea[dea])
-            and (not npi or self.checks.npi[npi])
-            and pre[5].upper() not in PLACEHOLDERS
-            and pre[6].upper() not in PLACEHOLDERS
-        ):
-            return pre, NO_FINDINGS
-        return pre, self.checks.prescriber(pre)
-
     def _read_extra(self, text: str) -> Checked:
         if not text:
             return self.segments["AIR"].blank, NO_FINDINGS
@@ -244,3 +231,18 @@ class RecordReader:
         if is_clean and (air[1] or not air[2]) and not air[3] and not any(map(air.__getitem__, self._air_dates)):
             return air, NO_FINDINGS
         return air, self.checks.additional(air)
+
+
+def _read_prescriber(segment: SegmentReader, checks: FieldChecks, text: str) -> Checked:
+    pre, is_clean = segment.read(text)
+    npi, dea = pre[1], pre[2]
+    if (
+        is_clean
+        and (dea or (npi and not pre[3]))
+        and (not dea or checks.dea[dea])
+        and (not npi or checks.npi[npi])
+        and pre[5].upper() not in PLACEHOLDERS
+        and pre[6].upper() not in PLACEHOLDERS
+    ):
+        return pre, NO_FINDINGS
+    return pre, checks.prescriber(pre)

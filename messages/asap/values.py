@@ -115,7 +115,10 @@ class Record(NamedTuple):
 
 
 class Memo(dict[str, V]):
-    """Remember the results of a pure function for the texts of one file. A full memory is emptied."""
+    """Remember the results of a pure function for the texts of one file. A full memory is emptied.
+
+    The function must not refer to the memo's owner: such a cycle keeps the file in memory until the rare search for cycles.
+    """
 
     __slots__ = ("_ask",)
 

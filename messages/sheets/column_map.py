@@ -62,7 +62,7 @@ class ColumnMap:
 
     def translated(self, columns: Sequence[Column], cells: Sequence[str]) -> list[str]:
         """Return the cells of a row in our words."""
-        texts = [unescaped(cell) for cell in cells]
+        texts = [unescaped(cell) for cell in cells] if "'" in "".join(cells) else list(cells)
         if not self.values and not self.defaults:
             return texts
         return [
