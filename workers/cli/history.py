@@ -27,7 +27,7 @@ from workers.cli.submissions import show_answer
 from workers.client import Publisher
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
-from workers.history_page.fills import amount, dose, drug_name
+from workers.history_page.fills import amount, dose, drug_name, has_days
 from workers.history_page.gaps import cautions_of, notices_of, similar_to
 from workers.history_page.page import answer_page, report_summary
 from workers.history_page.view import Row, view
@@ -347,8 +347,9 @@ def _say_notices(report: HistoryReport) -> None:
 def _cells(row: Row, *, is_clinical: bool) -> tuple[object, ...]:
     fill = row.fill
     return (
-        fill.no, inline(fill.filled_on), drug_name(fill), amount(fill), fill.days_supply,
-        brief(fill.ends_on), dose(fill) if is_clinical else "", readable(row.prescriber.name),
+        fill.no, inline(fill.filled_on), drug_name(fill), amount(fill),
+        *((fill.days_supply, brief(fill.ends_on)) if has_days(fill) else ("unknown", "unknown")),
+        dose(fill) if is_clinical else "", readable(row.prescriber.name),
         readable(row.pharmacy.name), row.note,
     )  # fmt: skip
 
@@ -369,6 +370,6 @@ def _activity_cells(report: HistoryReport, fill: Fill) -> tuple[object, ...]:
     prescriber, pharmacy = report.prescribers[fill.prescriber - 1], report.pharmacies[fill.pharmacy - 1]
     return (
         fill.no, inline(fill.filled_on), patient_name(patient), inline(patient.date_of_birth),
-        drug_name(fill), amount(fill), fill.days_supply, fill.prescription_number,
+        drug_name(fill), amount(fill), fill.days_supply if has_days(fill) else "unknown", fill.prescription_number,
         readable(prescriber.name), readable(pharmacy.name),
     )  # fmt: skip

@@ -36,6 +36,11 @@ def amount(fill: Fill) -> str:
     return fill.quantity if fill.unit in ("", "each") else f"{fill.quantity}\u00a0{fill.unit}"
 
 
+def has_days(fill: Fill) -> bool:
+    """Return whether the days' supply is known, and with it the day on which the supply ends."""
+    return "days_supply_unknown" not in fill.marks
+
+
 def has_unknown_mme(fill: Fill) -> bool:
     """Return whether the fill may add to the daily MME by an amount that the report does not give."""
     return fill.is_unknown or (fill.drug_class == "opioid" and fill.mme_per_day is None and fill.mg_per_day is None)

@@ -49,6 +49,7 @@ def environment() -> Environment:
     )
     made.filters |= {name: getattr(wording, name) for name in _FILTERS}
     made.filters |= {"drug": fills.drug_name, "amount": fills.amount, "dose": fills.dose, "percent": percent}
+    made.filters["has_days"] = fills.has_days
     made.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
     made.globals |= {
         "notices_of": gaps.notices_of,

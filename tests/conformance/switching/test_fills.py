@@ -33,6 +33,7 @@ from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, bring, know_drugs
 from workers.cli.importing.fills import FillReader
 from workers.cli.importing.refused import RefusedRows
+from workers.history_page.page import report_page
 
 MADE = datetime(2026, 6, 10, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)
@@ -117,7 +118,9 @@ async def test_a_report_says_what_an_imported_fill_lacks(on_sqlite):
     await open_account(on_sqlite.store, "ADA", PRESCRIBER, dea="AS1234563")
     await on_sqlite.imports(asap(fill(DSP03="", DSP10="")))
     await on_sqlite.office.read_all()
-    (shown,) = (await on_sqlite.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report.fills
+    report = (await on_sqlite.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report
+    assert '<td role="cell" class="n">unknown</td><td role="cell">unknown</td>' in report_page(report)
+    (shown,) = report.fills
     assert (shown.marks, shown.mme_per_day) == (("imported", "written_on_unknown", "days_supply_unknown"), None)
 
 

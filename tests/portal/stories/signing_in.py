@@ -59,7 +59,7 @@ async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(si
 
     await page.goto("/account/password")
     await sign_in(page, doctor, NEW)
-    await shows(page, "Our terms have changed")
+    await shows(page, "accept the current terms")
     await check(page)
     await fill(page, {"I have read": True})
     await press(page, "Accept")
