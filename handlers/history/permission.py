@@ -134,7 +134,9 @@ def _period(context: HandlerContext[Any], ends_on: date, days: int) -> Period:
     if period is None:
         return Period(from_on=ends_on - timedelta(days=days), to_on=ends_on)
     if period.to_on > ends_on:
-        raise Refuse("period_not_possible", "The period ends today at the latest, or on the date of death.", field="period")
+        raise Refuse(
+            "period_not_possible", "The period ends today at the latest, or on the date of death.", field="period"
+        )
     if period.to_on - period.from_on > timedelta(days=policy.history_days_max):
         text = f"The period has at most {policy.history_days_max} days. For older fills, ask again with an earlier last day."
         raise Refuse("period_not_possible", text, field="period")
