@@ -1,4 +1,4 @@
-"""The engine for small sites: one SQLite file, one thread that writes and one that reads.
+"""The engine for small sites: one SQLite file, one thread that writes, one that reads, and one for the long reads of jobs.
 
 A transaction awaits nothing but the store, and the store's methods never pause here. So the writer thread can run the whole
 transaction in one piece. This needs one change of threads for each transaction instead of one for each statement. A cancelled
@@ -12,7 +12,7 @@ import os
 import sqlite3
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import TypeVar, cast
 
@@ -21,12 +21,14 @@ import aiosqlite
 from messages.errors import Misconfigured, PmpError, StoreAway, StoreUnusable
 from store.age import refuse_newer_store
 from store.contract import Conflict, Row, Transaction, Value
+from store.precedence import Precedence, is_bulk, is_long_reader
 from store.requirements import refuse_old_sqlite
 from store.statements import migrations, script_parts, statements
 
 T = TypeVar("T")
 _BUSY_SECONDS = 5.0  # After this wait for the lock of another process, the caller gets StoreAway.
 _RETRY_SECONDS = 0.001  # A transaction holds the lock for a few milliseconds.
+_BULK_RETRY_SECONDS = 0.005  # Bulk work tries less often, so the people of another process mostly get the lock first.
 _DAMAGED = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT})
 _AWAY = frozenset(
     {
@@ -95,18 +97,32 @@ def _run_unit(unit: Callable[[Transaction], Awaitable[T]], connection: sqlite3.C
 class SqliteStore:
     """A store in one file. Create it with ``open_sqlite``."""
 
-    def __init__(self, writer: aiosqlite.Connection, reader: aiosqlite.Connection, path: Path) -> None:
+    def __init__(
+        self,
+        writer: aiosqlite.Connection,
+        reader: aiosqlite.Connection,
+        path: Path,
+        long_reader: aiosqlite.Connection | None = None,
+    ) -> None:
         self._writer = writer
         self._reader = reader
+        self._long_reader = long_reader or reader
+        self._precedence = Precedence()
         self.path = path
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
-        return await _in_thread(self._writer, lambda connection: _write(connection, unit))
+        if is_bulk():
+            async with self._precedence.bulk_turn():
+                return await _in_thread(self._writer, lambda connection: _write(connection, unit, _BULK_RETRY_SECONDS))
+        with self._precedence.urgent():
+            return await _in_thread(self._writer, lambda connection: _write(connection, unit))
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``."""
-        return await _in_thread(self._reader, lambda connection: _read(connection, unit))
+        reader = self._long_reader if is_long_reader() else self._reader
+        with nullcontext() if is_bulk() else self._precedence.urgent():
+            return await _in_thread(reader, lambda connection: _read(connection, unit))
 
     async def migrate(self) -> Sequence[str]:
         """Implement ``Store.migrate``."""
@@ -125,6 +141,7 @@ class SqliteStore:
 
     async def close(self) -> None:
         """Implement ``Store.close``."""
+        await self._long_reader.close()
         await self._reader.close()
         await self._writer.close()
 
@@ -138,14 +155,19 @@ async def open_sqlite(path: Path) -> SqliteStore:
         writer = await _connect(path)
     except (OSError, sqlite3.Error) as error:
         raise Misconfigured(f"The database file cannot be opened: {type(error).__name__}.") from error
-    try:
+    async with AsyncExitStack() as on_failure:
+        on_failure.push_async_callback(writer.close)
         await _in_thread(writer, _prepare_writer)
-        reader = await _connect(path)
-        await _in_thread(reader, _prepare_reader)
-    except BaseException:
-        await writer.close()
-        raise
-    return SqliteStore(writer, reader, path)
+        reader, long_reader = await _open_reader(path, on_failure), await _open_reader(path, on_failure)
+        on_failure.pop_all()
+    return SqliteStore(writer, reader, path, long_reader)
+
+
+async def _open_reader(path: Path, on_failure: AsyncExitStack) -> aiosqlite.Connection:
+    reader = await _connect(path)
+    on_failure.push_async_callback(reader.close)
+    await _in_thread(reader, _prepare_reader)
+    return reader
 
 
 def _make_private(path: Path) -> None:
@@ -219,7 +241,7 @@ def _prepare_writer(connection: sqlite3.Connection) -> None:
     connection.execute(f"PRAGMA wal_autocheckpoint={_WAL_PAGES_BEFORE_CHECKPOINT}")
 
 
-def _execute_when_free(connection: sqlite3.Connection, sql: str) -> None:
+def _execute_when_free(connection: sqlite3.Connection, sql: str, retry_seconds: float = _RETRY_SECONDS) -> None:
     """Run a statement that needs the lock of the file. Wait if another process has it.
 
     SQLite can wait itself, but it tries only every 0.1 s. Of two busy workers, one would then hardly get the lock. SQLite also
@@ -232,7 +254,7 @@ def _execute_when_free(connection: sqlite3.Connection, sql: str) -> None:
         except sqlite3.OperationalError as error:
             if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY or time.monotonic() > until:
                 raise
-            time.sleep(_RETRY_SECONDS)
+            time.sleep(retry_seconds)
         else:
             return
 
@@ -261,8 +283,8 @@ def _copy(connection: sqlite3.Connection, file: Path) -> None:
 
 
 @contextmanager
-def _transaction(connection: sqlite3.Connection) -> Iterator[None]:
-    _execute_when_free(connection, "BEGIN IMMEDIATE")
+def _transaction(connection: sqlite3.Connection, retry_seconds: float = _RETRY_SECONDS) -> Iterator[None]:
+    _execute_when_free(connection, "BEGIN IMMEDIATE", retry_seconds)
     try:
         yield
         connection.execute("COMMIT")
@@ -272,8 +294,10 @@ def _transaction(connection: sqlite3.Connection) -> Iterator[None]:
         raise
 
 
-def _write(connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-    with _transaction(connection):
+def _write(
+    connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]], retry_seconds: float = _RETRY_SECONDS
+) -> T:
+    with _transaction(connection, retry_seconds):
         return _run_unit(unit, connection)
 
 

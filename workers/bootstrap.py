@@ -24,6 +24,7 @@ from store.contract import Store
 from store.messaging.dead_letters import Reason
 from store.messaging.recipients import RecipientRules
 from store.operations import audit
+from store.precedence import bulk_work
 from workers.broker.connection import kind_of, refuse_wrong_login, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.doctor import Examination, examine, refuse_to_start
@@ -35,6 +36,7 @@ from workers.consuming.deferred import DeferredProcessor
 from workers.consuming.journal import refuse_unrecovered_backup
 from workers.consuming.notes import NotedStore, NoteWriter
 from workers.consuming.pauses import LOOK_SECONDS, Pauses
+from workers.consuming.preparing_threads import PreparingThreads
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
 from workers.consuming.queue_consumer import ConsumerSettings, Handle, QueueConsumer
@@ -59,6 +61,7 @@ Role = Literal["worker", "relay", "scheduler", "web"]
 ROLES: tuple[Role, ...] = ("worker", "relay", "scheduler", "web")
 _Serve = Callable[..., Coroutine[None, None, None]]
 """``run_until_stopped`` with the signals of this process."""
+_BULK = frozenset({FILES, "pmp.import"})
 _SLOW = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
 _SLOW_PREFETCH = 16
 """For files, passwords and histories: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s. So answers
@@ -87,7 +90,7 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
                 warn_if_new=True,
             )
         )
-        threads = stack.enter_context(ThreadPoolExecutor(max_workers=2, thread_name_prefix="prepare"))
+        threads = stack.enter_context(PreparingThreads())
         wake_signal, stopping = WakeSignal(), asyncio.Event()
         private_answers = PrivateAnswers(settings.amqp_url.get_secret_value(), legacy=settings.legacy_publishers)
         stack.push_async_callback(private_answers.close)
@@ -120,7 +123,8 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         if renderer is not None:
             tasks += await _relay_tasks(settings, processor, renderer, watchdog, serve, stack, pauses)
         if "scheduler" in roles:
-            tasks += _scheduler_tasks(settings, processor, serve, stopping, pauses)
+            with bulk_work(reads_long=True):
+                tasks += _scheduler_tasks(settings, processor, serve, stopping, pauses)
 
         def consuming() -> Mapping[str, bool]:
             return {one.queue: one.consuming.is_set() for one in consumers}
@@ -195,6 +199,10 @@ def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -
     async def handle(batch: Sequence[Delivered]) -> None:
         await quarantine.process([Delivery(to_envelope(one), one.redelivered) for one in batch])
 
+    async def handle_bulk(batch: Sequence[Delivered]) -> None:
+        with bulk_work():
+            await handle(batch)
+
     def store_as(dead: Dead) -> Handle:
         async def handle_dead(batch: Sequence[Delivered]) -> None:
             envelopes = [to_envelope(one) for one in batch]
@@ -209,9 +217,8 @@ def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -
     slow = replace(limited, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)
     consumers = []
     for queue in queues:
-        consumers.append(
-            QueueConsumer(url, replace(slow if queue in _SLOW else limited, queue=queue), handle, failures)
-        )
+        of_queue = replace(slow if queue in _SLOW else limited, queue=queue)
+        consumers.append(QueueConsumer(url, of_queue, handle_bulk if queue in _BULK else handle, failures))
     given_up = Reason("delivery_limit", "The worker stopped too often while it handled this message.")
     text = "No queue accepts messages of this kind (property type, routing key)."
     unrouted = Reason("unknown_kind", text, "type", is_senders_mistake=True)
@@ -250,7 +257,7 @@ def _scheduler_tasks(
     proof = NightlyProof(store, settings.programme, now, settings.machine, stopping)
     return [
         asyncio.create_task(scheduler.run(stopping)),
-        asyncio.create_task(serve("treatments", projection.run_once, poll_seconds=5.0)),
+        asyncio.create_task(serve("treatments", projection.run_once)),
         asyncio.create_task(serve("proof", proof.run_once, wake_signal=None, poll_seconds=60.0)),
     ]
 

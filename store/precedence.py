@@ -1,0 +1,80 @@
+"""Let people go before bulk work: files, imports, the projection and sweeps.
+
+A task marks itself with ``bulk_work``. All other work counts as work that somebody waits for.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+
+_QUIET_SECONDS = 0.003
+"""The steps of one request follow each other within this time. A writer in another process tries the lock more often."""
+_CREDIT_SECONDS_MAX = 1.0  # Enough for the requests that gather behind the largest file.
+_LONG_SECONDS = 0.02  # After a shorter write, a pause would cost bulk work more than it gives to others.
+
+_is_bulk = ContextVar("is_bulk", default=False)
+_reads_long = ContextVar("reads_long", default=False)
+
+
+@contextmanager
+def bulk_work(*, reads_long: bool = False) -> Iterator[None]:
+    """Mark what this task does, and the tasks that it creates. With ``reads_long``, its reads do not delay those of messages."""
+    bulk, long = _is_bulk.set(True), _reads_long.set(reads_long)
+    try:
+        yield
+    finally:
+        _reads_long.reset(long)
+        _is_bulk.reset(bulk)
+
+
+def is_bulk() -> bool:
+    """Tell whether this task does bulk work."""
+    return _is_bulk.get()
+
+
+def is_long_reader() -> bool:
+    """Tell whether the reads of this task may take long."""
+    return _reads_long.get()
+
+
+@dataclass(slots=True)
+class Precedence:
+    """Admits one bulk write at a time, when no other work uses the store. So other work waits for one bulk write at most.
+
+    Bulk work never starves, because in all it gives way no longer than it has written.
+    """
+
+    _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _urgent: int = 0
+    _quiet_at: float = 0.0
+    _credit_seconds: float = 0.0
+
+    @contextmanager
+    def urgent(self) -> Iterator[None]:
+        """Keep bulk writes waiting during this transaction, and for a moment after it."""
+        self._urgent += 1
+        try:
+            yield
+        finally:
+            self._urgent -= 1
+            self._quiet_at = time.monotonic() + _QUIET_SECONDS
+
+    @asynccontextmanager
+    async def bulk_turn(self) -> AsyncIterator[None]:
+        """Wait until a bulk write may begin."""
+        async with self._turn:
+            until = time.monotonic() + self._credit_seconds
+            while (now := time.monotonic()) < until and (self._urgent or now < self._quiet_at):  # noqa: ASYNC110 - quiet is a span of time
+                await asyncio.sleep(_QUIET_SECONDS)
+            try:
+                yield
+            finally:
+                ended = time.monotonic()
+                self._credit_seconds = min(max(until - now, 0) + ended - now, _CREDIT_SECONDS_MAX)
+                if ended - now > _LONG_SECONDS:
+                    self._quiet_at = ended + _QUIET_SECONDS

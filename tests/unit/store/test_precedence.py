@@ -1,0 +1,74 @@
+"""People get SQLite's writer and reader before bulk work does, and bulk work still ends."""
+
+import asyncio
+import threading
+
+import pytest
+
+from store.precedence import Precedence, bulk_work
+from store.sqlite import open_sqlite
+
+
+@pytest.fixture
+async def sqlite(tmp_path):
+    store = await open_sqlite(tmp_path / "pmp.db")
+    yield store
+    await store.close()
+
+
+def held():
+    """Return a unit that keeps its thread, the event that it has begun, and the event that ends it."""
+    begun, ends = threading.Event(), threading.Event()
+
+    async def unit(tx):
+        begun.set()
+        assert ends.wait(20)
+
+    return unit, begun, ends
+
+
+async def test_a_person_waits_for_one_bulk_write_however_many_came_before(sqlite):
+    order = []
+
+    def write(name):
+        async def unit(tx):
+            order.append(name)
+
+        return asyncio.create_task(sqlite.write(unit))
+
+    unit, begun, ends = held()
+    with bulk_work():
+        tasks = [asyncio.create_task(sqlite.write(unit)), write("import"), write("projection")]
+    await asyncio.to_thread(begun.wait, 20)
+    tasks += [write("login"), write("history")]
+    await asyncio.sleep(0)
+    ends.set()
+    await asyncio.gather(*tasks)
+    assert order == ["login", "history", "import", "projection"]
+
+
+async def test_the_long_read_of_a_job_delays_neither_people_nor_files(sqlite):
+    unit, begun, ends = held()
+    with bulk_work(reads_long=True):
+        job = asyncio.create_task(sqlite.read(unit))
+    await asyncio.to_thread(begun.wait, 20)
+
+    async def is_job_running(tx):
+        return not job.done()
+
+    assert await sqlite.read(is_job_running)
+    with bulk_work():
+        assert await sqlite.read(is_job_running)
+    ends.set()
+    await job
+
+
+async def test_bulk_work_goes_on_although_people_never_pause():
+    precedence, turns = Precedence(), 0
+    with precedence.urgent():
+        async with asyncio.timeout(20):
+            for _ in range(3):
+                async with precedence.bulk_turn():
+                    await asyncio.sleep(0.005)
+                    turns += 1
+    assert turns == 3
