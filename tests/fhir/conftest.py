@@ -59,8 +59,9 @@ class Ehr:
 
 
 @pytest.fixture
-async def ehr(tmp_path):
+async def ehr(tmp_path, store_url):
     """A site may accept an NPI with a wrong check digit, or a prescriber with a license only, and this one does."""
-    async with portal_in(tmp_path, programme={"check_severities": {"R19": "warning", "R23": "warning"}}) as portal:
+    programme = {"check_severities": {"R19": "warning", "R23": "warning"}}
+    async with portal_in(tmp_path, store_url, programme=programme) as portal:
         await know_drugs(portal.store)
         yield Ehr(portal, await portal.person())

@@ -1,6 +1,7 @@
 """Requests as health record systems send them find the right patient and the right user."""
 
 import gzip
+import json
 
 import pytest
 
@@ -58,8 +59,9 @@ async def test_names_and_addresses_count_by_use_and_period(ehr):
         ({"address": [away | {"use": "home"}]}, LINK),
     ):  # fmt: skip
         assert result(await ehr.ask(**patient)) == expected, patient
-    first = "SELECT criteria ->> 'last_name', other_names ->> '$[0].last_name' FROM history_requests WHERE no = 1"
-    assert ehr.portal.counted.rows(first) == [("Example", "Quince")]
+    (first,) = ehr.portal.counted.rows("SELECT criteria, other_names FROM history_requests ORDER BY no LIMIT 1")
+    criteria, other_names = map(json.loads, first)
+    assert (criteria["last_name"], other_names[0]["last_name"]) == ("Example", "Quince")
 
 
 async def test_rule_96_an_investigator_asks_for_one_name(ehr):

@@ -1,7 +1,8 @@
-"""The real portal in front of the real handlers on SQLite, without broker or browser."""
+"""The real portal in front of the real handlers, without broker or browser."""
 
 from __future__ import annotations
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
@@ -69,9 +70,9 @@ class DirectPublisher(Publisher):
             file_name=file_name,
         )
         await self._processor.process(Attempt([envelope], now))
-        answers = "SELECT facts FROM outbox WHERE channel = 'answer' AND no > ? AND facts ->> 'message_id' = ?"
-        for (answer,) in self._counted.rows(answers, last, message_id):
-            await self._deliver(envelope, answer)
+        for (answer,) in self._counted.rows("SELECT facts FROM outbox WHERE channel = 'answer' AND no > ?", last):
+            if json.loads(answer).get("message_id") == message_id:
+                await self._deliver(envelope, answer)
 
     async def _deliver(self, envelope, answer):
         for waiting in self._answers.get(envelope.own_id, ()):
@@ -125,8 +126,11 @@ def _renderer(url):
 
 
 @asynccontextmanager
-async def portal_in(folder, **changed):
-    """Provide a portal. ``changed`` are settings, such as ``programme={"second_factor_required": True}``."""
+async def portal_in(folder, store_url=None, **changed):
+    """Provide a portal, on SQLite unless ``store_url`` names a store.
+
+    ``changed`` are settings, such as ``programme={"second_factor_required": True}``.
+    """
     settings = load_settings(**{
         "portal_url": URL, "sealing_keys": {"k1": SEALING_KEY}, "portal_documents": folder / "documents",
         "portal_forms_per_minute": 1000, "publishers": {"portal": sent_kinds(), "test": ("*",)},
@@ -136,10 +140,11 @@ async def portal_in(folder, **changed):
     programme, clock, counted = (
         replace(factory.programme_of(settings), vault=vault),
         Clock(),
-        Counted(folder / "pmp.db"),
+        Counted(store_url or folder / "pmp.db"),
     )
     async with AsyncExitStack() as stack:
-        store = await stack.enter_async_context(sqlite_store(folder / "pmp.db"))
+        opening = factory.open_store(load_settings(store=store_url)) if store_url else sqlite_store(folder / "pmp.db")
+        store = await stack.enter_async_context(opening)
         await factory.use_patient_secret(store)
         processor = Processor(store, programme, clock, stack.enter_context(ThreadPoolExecutor(1)), Limits())
         site = Site(portal_settings(settings), DirectPublisher("portal", processor, counted), clock)
