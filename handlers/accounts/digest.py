@@ -36,8 +36,11 @@ async def expired_credentials(context: DigestContext) -> Rows:
     about="CSP number",
 )
 async def unregistered_holders(context: DigestContext) -> Rows:
-    """Return the numbers of valid CSP registrations whose holders have no account (rule 5)."""
-    return await rows_of(credentials.unregistered_holders(context.tx, context.today), lambda one: one.number)
+    """Return the holders of valid CSP registrations who have no account, each with the name in the roster (rule 5)."""
+    return await rows_of(
+        credentials.unregistered_holders(context.tx, context.today),
+        lambda one: f"{one.number}: {one.name}" if one.name else one.number,
+    )
 
 
 @digest_section(

@@ -204,7 +204,7 @@ async def test_rule_5_a_roster_suspends_accounts_and_lists_unregistered_holders(
     )
     assert await bench.send(roster) == Done({"news": 5, "accounts_changed": 1, "wrong": ["holders.3.npi"]})
     assert bench.sent == [("credential.lapsed", ROBIN)]
-    assert await listed(bench, UNREGISTERED) == ["CSP2", "CSP4", "CSP5"]
+    assert await listed(bench, UNREGISTERED) == ["CSP2: Dr. No 2", "CSP4: Dr. No 4", "CSP5: Dr. No 5"]
     assert await listed(bench, LAPSED) == ["REG-1: controlled-substance registration"]
     bench.now = NOW + 2 * DAY
     assert await listed(bench, LAPSED) == []
@@ -242,7 +242,7 @@ async def test_rule_5_a_repeated_or_older_roster_changes_nothing(bench: Bench) -
     assert await bench.count("credentials") == 2
     older = _roster(_holder(2, status="lapsed"), as_of=NOW - DAY)
     assert await bench.send(older) == Done({"news": 0, "accounts_changed": 0, "wrong": []})
-    assert await listed(bench, UNREGISTERED) == ["CSP2"]
+    assert await listed(bench, UNREGISTERED) == ["CSP2: Dr. No 2"]
 
 
 async def test_rule_5_holders_with_an_account_or_registration_are_not_listed(bench: Bench) -> None:
@@ -251,7 +251,7 @@ async def test_rule_5_holders_with_an_account_or_registration_are_not_listed(ben
     await open_as(bench, "REG-1", "Dentist", email="other@example.org", numbers={"csp": "CSP.1"})
     await open_as(bench, "REG-2", "Dentist", email="no2@example.org")
     await bench.send(bench.registration("REG-3", email="NO3@example.org"))
-    assert await listed(bench, UNREGISTERED) == ["CSP0", "CSP4"]
+    assert await listed(bench, UNREGISTERED) == ["CSP0: Dr. No 0", "CSP4: Dr. No 4"]
 
 
 async def test_rule_5_invitations_are_off_by_default(bench: Bench) -> None:
