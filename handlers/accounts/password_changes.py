@@ -180,6 +180,8 @@ async def _store(context: AnyContext, account: Account, password: NewPassword, s
     await reset_links.invalidate_all(context.tx, account.account_id)
     await sessions.end_all_of(context.tx, account.account_id)
     facts = {"name": account.name, "changed_on": set_on.isoformat()}
+    if not account.password_hash:
+        facts["which"] = "first"
     context.notify("account.password_changed", account.email, facts)
     context.publish("account.password_set", {"account_id": account.account_id, "expires_on": expiry.isoformat()})
     return Done({"expires_on": expiry.isoformat()})

@@ -31,7 +31,7 @@ BATCH_BYTES: Final = 800_000
 """With one more row, this is still within the workers' limit for JSON."""
 NOT_WHOLE: Final = (
     "The row has too many or too few cells, so they may be in the wrong columns. Compare it with the original line, "
-    "and clear the cell behind this one"
+    "and clear the last cell of this row"
 )
 _DAY_FIRST: Final = (
     "has the day before the month, so a date like 04/03/2021 in this file could mean two days. Nothing was imported. "

@@ -47,11 +47,13 @@ class RefusedRows:
         with self._writing():
             if header not in self._files:
                 self._files[header] = self._create()
-                rows.append([*header, *OWN_COLUMNS])
+                # The last column is never empty, because Excel may drop empty cells at the end of a row.
+                file_column, *first_columns = OWN_COLUMNS
+                rows.append([*first_columns, *header, file_column])
             for origin, reason in sorted(refused, key=lambda one: one[0].line):
                 # A shifted row gets a cell too many, so that it is not imported before somebody has looked at it.
                 surplus = () if origin.is_whole else ("clear this cell",)
-                rows.append([*map(unescaped, origin.cells), batch.file.name, str(origin.line), reason, *surplus])
+                rows.append([str(origin.line), reason, *map(unescaped, origin.cells), batch.file.name, *surplus])
             # Excel reads UTF-8 only behind a byte order mark. Python writes it once, at the beginning.
             with self._files[header].open("a", encoding="utf-8-sig", errors="replace", newline="") as file:
                 csv.writer(file, quoting=csv.QUOTE_ALL).writerows(map(escaped, row) for row in rows)

@@ -169,6 +169,7 @@ async def test_a_vendors_file_is_mapped_and_its_refused_rows_can_be_corrected(st
     (refused,) = state.refused
     assert (refused.name, refused.stat().st_mode & 0o777) == ("refused-accounts-2.csv", 0o600)
     (row,) = rows_in(refused)
+    assert [*row.items()][:2] == [("refused_line", "3"), ("refused_reason", "Type: is missing")]
     assert row["employer_name"] == "'=1+1"
     spreadsheet(refused, [row | {"Type": "MD"}])
     assert await state.imports("accounts", refused, columns=columns) == (1, 0, {})
@@ -274,6 +275,7 @@ async def test_an_invited_user_sets_a_password_and_passes_both_gates(state):
     assert (await browser.open("/account")).path == "/account"
     told = ["account.invited", "account.password_reset", "account.password_changed", "account.factor_added"]
     assert state.mails() == [(name, address) for name in told]
+    assert "If you set it" in (await portal.mail(address, "Your password is set")).text
 
 
 async def test_the_pattern_for_everything_does_not_allow_an_import(state):
