@@ -58,7 +58,7 @@ async def take_portal() -> None:
             await sample_site.send_sample_fills(site.site.publisher, (site.site.publisher.user,), site.today)
             await site.catch_up()
             password = (await sample_site.sample_logins(site.store, logins))["prescriber"]
-            page = await site.browser(viewport={"width": 1100, "height": 785})
+            page = await site.browser(viewport={"width": 1100, "height": 810})
             await page.goto("/")
             await fill(page, {"E-mail address": sample_site.address_of("prescriber"), "Password": password})
             await press(page, "Sign in")

@@ -16,6 +16,8 @@ from messages.message import Day, Moment, Part
 
 FORMAT = 1
 """Grows when a field changes its meaning or disappears. New fields may come at any time."""
+UNKNOWN_DAYS_MAX = 365
+"""A fill without a days' supply may be in use for so many days. A longer supply gets a warning when it is reported."""
 
 Audience = Literal["treating", "examiner", "investigator", "administrator", "patient"]
 """Who reads a report: prescribers, pharmacists and their delegates; a medical examiner; law enforcement; an administrator; the
@@ -91,7 +93,8 @@ class Fill(Shown):
 
     ``mme_per_day`` is absent if the strength is unknown, and for all that is no opioid. ``marks`` may be ``late``,
     ``not_reportable``, ``exempt`` and ``imported``. An imported fill may also have ``written_on_unknown`` (``written_on`` is then
-    the day filled) and ``days_supply_unknown``. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be
+    the day filled). With the mark ``days_supply_unknown``, ``days_supply`` is 0 and ``ends_on`` is only the first day: the supply
+    may still run. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be
     of any class. ``mg_per_day`` is the dose of buprenorphine, which has no MME.
     ``days_early`` is what was left of the supply before.
     """

@@ -81,12 +81,13 @@ def about_patient(
 ) -> tuple[Caution, ...]:
     """Return all cautions for a reader who gets indicators."""
     found = [one for one in report.cautions if one not in missing]
-    unsure = {supply.key for one in assessed for supply in one.unassessed if not supply.is_unknown}
+    unsure = {supply.key: supply for one in assessed for supply in one.unassessed if not supply.is_unknown}
     if unsure:
         fills = tuple(sorted(numbers[key] for key in unsure if key in numbers))
         has_overlap = any(one.rule == "opioid_with_benzodiazepine" and one.unassessed for one in assessed)
         what = "The daily MME and the days of overlap" if has_overlap else "The daily MME"
-        text = f"Unknown dose in {_fills(fills)}. {what} may be higher than shown."
+        lacking = sorted({"dose" if one.days_supply else "days' supply" for one in unsure.values()})
+        text = f"Unknown {' or '.join(lacking)} in {_fills(fills)}. {what} may be higher than shown."
         found.append(Caution(code="unknown_dose", text=text, fills=fills))
     found += missing
     if is_animal:

@@ -80,13 +80,12 @@ def fill_of(
 
 
 def _marks(one: Dispensed) -> tuple[str, ...]:
-    """Return the stored marks. An imported fill also names the values that it lacks, because the report has stand-ins."""
+    """Return the stored marks. A fill also names the values that it lacks, because the report has stand-ins."""
     marks = [mark.partition(":")[0] for mark in one.row["marks"].split()]
-    if IMPORTED in marks:
-        if not iso_date(one.original("DSP03")):
-            marks.append("written_on_unknown")
-        if not one.record.days_supply:
-            marks.append("days_supply_unknown")
+    if IMPORTED in marks and not iso_date(one.original("DSP03")):
+        marks.append("written_on_unknown")
+    if not one.record.days_supply:
+        marks.append("days_supply_unknown")
     return tuple(marks)
 
 

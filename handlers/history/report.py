@@ -226,7 +226,7 @@ def _amounts(
     """Return the clinical part of the summary. A period in the past lacks the fills that may be active today."""
     _, overlap, mme = assessed
     is_current = request.period.to_on >= today
-    is_complete = is_whole and is_current and all(one.ends_on < today for one in mme.unassessed)
+    is_complete = is_whole and is_current and all(one.may_end_on < today for one in mme.unassessed)
     active = sum(daily_mme(one) or 0 for one in supplies if one.covers(today))
     return {
         "active_mme": None if request.audience == "examiner" and not is_current else round(float(active), 1),

@@ -5,10 +5,12 @@ What is known can only prove that a threshold was reached. That it was not reach
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
+from itertools import accumulate, permutations
 from operator import attrgetter
 
 from handlers.policy import Policy
@@ -59,8 +61,8 @@ class Span:
     is_today: bool = True
 
     def meets(self, supply: Supply) -> bool:
-        """Tell whether the patient had a supply on one of these days."""
-        return supply.received_on <= self.last_on and supply.ends_on >= self.first_on
+        """Tell whether the patient may have had a supply on one of these days."""
+        return supply.received_on <= self.last_on and supply.may_end_on >= self.first_on
 
 
 def assess(rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *, is_whole: bool = True) -> Assessed:
@@ -82,6 +84,7 @@ def assess(rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *
     elif rule == "opioid_with_benzodiazepine":
         highest = sum(one.value for one in times)
         unassessed += () if times or unassessed else _may_wait_into_overlap(supplies, span)
+        unassessed += _may_last_into_overlap(supplies, span)
     dispensers = max((one.dispensers for one in levels), default=0)
     return Assessed(rule, times, highest, dispensers, unassessed, is_whole and not unassessed)
 
@@ -125,6 +128,24 @@ def _may_wait_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Suppl
                 last = min(one.ends_on.toordinal() + wait, span.last_on.toordinal())
                 covered.update(range(first_on.toordinal(), last + 1))
     return vague if days["opioid"] & days["benzodiazepine"] else []
+
+
+def _may_last_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Supply]:
+    """Return the opioids and benzodiazepines without a days' supply that may have met one of the other class."""
+    found = [one for one in supplies if not one.days_supply and not one.is_unknown and span.meets(one)]
+    if not found:
+        return []
+    may_meet = set()
+    for drug_class, other_class in permutations(("opioid", "benzodiazepine")):
+        others = sorted(
+            (one.starts_on, one.may_end_on) for one in supplies if one.holds(other_class) and span.meets(one)
+        )
+        latest_ends = list(accumulate((last_on for _, last_on in others), max))
+        for one in found:
+            begun = bisect_right(others, (one.may_end_on, date.max))
+            if one.holds(drug_class) and begun and latest_ends[begun - 1] >= one.starts_on:
+                may_meet.add(one.key)
+    return [one for one in found if one.key in may_meet]
 
 
 def _by_prescriber(supplies: Iterable[Supply]) -> Iterator[list[Supply]]:

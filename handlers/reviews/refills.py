@@ -26,6 +26,9 @@ def with_refills(supplies: Iterable[Supply]) -> list[Supply]:
     """For each drug, a heap of the supplies that no refill continues yet: their last days, and their places in ``found``."""
     longest: dict[tuple[object, ...], Supply] = {}
     for one in sorted(supplies, key=lambda one: (one.received_on, one.key[5], one.key)):
+        if not one.days_supply:  # nobody knows its end, so no fill is early against it or waits for it
+            found.append(one)
+            continue
         drug, received_on = one.same_drug, one.received_on
         heap, used = running[drug], one
         while heap and heap[0][0] < received_on:

@@ -14,6 +14,7 @@ from handlers.dispensing.originals import Original, read_ingredients
 from handlers.dispensing.products import completed, is_identified
 from handlers.reviews.treatments import DAY, plus
 from messages.asap.values import canonical_quantity
+from messages.history_report import UNKNOWN_DAYS_MAX
 from store.contract import Row
 from store.dispensing.drugs import Drug, Knowledge
 from store.dispensing.extracts import real_time_of
@@ -63,7 +64,7 @@ class Supply:
     days_early: int | None = None
     days_cut: int = 0
     ends_on: date = field(init=False)
-    """The last day that the supply covers."""
+    """The last day that the supply is known to cover. Without a days' supply, that is its first."""
     _classes: list[str] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -82,6 +83,11 @@ class Supply:
     def received_on(self) -> date:
         """The day on which the patient got it."""
         return self.sold_on or self.filled_on
+
+    @property
+    def may_end_on(self) -> date:
+        """The last day on which the patient may still use it."""
+        return self.ends_on if self.days_supply else self.starts_on + DAY * (UNKNOWN_DAYS_MAX - 1)
 
     @property
     def has_strength(self) -> bool:
@@ -127,7 +133,7 @@ def daily_mme(supply: Supply) -> Decimal | None:
 
 def may_count(record: PatientRecord, day: str, window_days: int) -> bool:
     """Tell whether a record may still count on a day, even if it was sold late and has waited. Only those need their text."""
-    days = record.days_supply
+    days = record.days_supply or UNKNOWN_DAYS_MAX
     return plus(record.filled_on, max(SOLD_DAYS_MAX + days + days // 2, window_days)) >= day
 
 

@@ -87,7 +87,7 @@ async def test_a_persons_fill_with_an_animals_name_counts_and_is_named(clinic):
     assert caution.text in report.notices
     for form in (report_page(report), " ".join(report_summary(report).split()), as_fhir(report)):
         assert f"Possibly for an animal (Rex): fill {fill.no}." in form
-    assert not says(report, "Not assessed")
+    assert not says(report, "Not assessed|▲ Incomplete")
 
 
 @pytest.mark.parametrize("text", ["N/A", "none", "N.A.", "-", "not applicable", "SELF", "ROBIN", "Oxlip, Robin J"])

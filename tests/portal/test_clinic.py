@@ -52,7 +52,7 @@ async def test_one_form_gives_the_report_and_only_the_page_names_the_patient(por
     await browser.send(click)
     assert browser.title.startswith("Maria Quillfeather")
     assert "Oxycodone 10 mg" in browser.text
-    assert "Not assessed" in browser.text
+    assert "Incomplete" in browser.text
     assert requests_stored(portal) == 1
     response = browser.response
     outside = [response.url, response.headers.raw, browser.page.all("title")[0].text, browser.client.cookies]

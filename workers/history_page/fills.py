@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from datetime import date, timedelta
 from typing import Final
 
-from messages.history_report import Fill, HistoryReport
+from messages.history_report import UNKNOWN_DAYS_MAX, Fill, HistoryReport
 from workers.history_page.wording import count, long, number, readable
 
 _MARKS: Final = {
@@ -38,7 +39,18 @@ def amount(fill: Fill) -> str:
 
 def has_days(fill: Fill) -> bool:
     """Return whether the days' supply is known, and with it the day on which the supply ends."""
-    return "days_supply_unknown" not in fill.marks
+    return fill.days_supply > 0 and "days_supply_unknown" not in fill.marks
+
+
+def may_end_on(fill: Fill) -> date:
+    """Return the last day on which the patient may still use a fill."""
+    return fill.ends_on if has_days(fill) else fill.starts_on + timedelta(days=UNKNOWN_DAYS_MAX - 1)
+
+
+def last_end(fills: Iterable[Fill]) -> date | None:
+    """Return the day on which the last of these supplies ends; None if there is none, or if nobody knows."""
+    last = max(fills, key=may_end_on, default=None)
+    return last.ends_on if last is not None and has_days(last) else None
 
 
 def has_unknown_mme(fill: Fill) -> bool:

@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
-from workers.history_page.fills import has_unknown_mme
+from workers.history_page.fills import has_days, has_unknown_mme, last_end, may_end_on
 from workers.history_page.labels import Label, spaced
 
 DAY: Final = timedelta(days=1)
@@ -137,6 +137,11 @@ class Lane:
         """Return the end of the last supply."""
         return max(self.rows)
 
+    @property
+    def has_end(self) -> bool:
+        """Return whether ``until`` is known. A fill without a days' supply may last longer."""
+        return last_end(fill for fill, _ in self.fills) is not None
+
 
 def both_at_once(fills: Sequence[Fill], today: date) -> list[Run]:
     """Return the days until today with an opioid and a benzodiazepine."""
@@ -155,7 +160,7 @@ def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
     levels = dict.fromkeys(_days(scale.first, scale.last), (0.0, False))
     for fill in fills:
         if fill.drug_class == "opioid" or fill.is_unknown:
-            for day in _days(max(fill.starts_on, scale.first), min(fill.ends_on, scale.last)):
+            for day in _days(max(fill.starts_on, scale.first), min(may_end_on(fill), scale.last)):
                 mme, is_unknown = levels[day]
                 levels[day] = round(mme + (fill.mme_per_day or 0), 1), is_unknown or has_unknown_mme(fill)
     steps = []
@@ -190,7 +195,7 @@ def _bars(lane: Lane, scale: Scale) -> Iterator[Bar]:
         for place, fill in enumerate(fills):
             left, right = scale.at(fill.starts_on), scale.at(fill.ends_on + DAY)
             after = scale.at(fills[place + 1].starts_on) if place + 1 < len(fills) else 100
-            text, y = str(fill.no), row * lane.step + 17
+            text, y = f"{fill.no}{'' if has_days(fill) else '?'}", row * lane.step + 17
             # Only the last number may stand before its bar, and it leaves half of the gap to the number before.
             before = (scale.at(fills[place - 1].ends_on + DAY) + left) / 2 if place else 0
             places = (

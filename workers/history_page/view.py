@@ -19,7 +19,7 @@ from messages.history_report import (
     Similar,
     Thresholds,
 )
-from workers.history_page.fills import has_unknown_mme, remarks
+from workers.history_page.fills import has_days, has_unknown_mme, last_end, may_end_on, remarks
 from workers.history_page.gaps import LatePharmacy, cautions_of, has_mme, late_pharmacies, similar_to
 from workers.history_page.labels import Label, spaced
 from workers.history_page.timeline import (
@@ -146,7 +146,7 @@ class View:
         )
         drugs: dict[tuple[str, ...], tuple[list[tuple[Row, date]], list[Row]]] = {}
         for row in sorted(self.rows, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)):
-            if row.fill.starts_on <= self.today <= row.fill.ends_on:
+            if has_days(row.fill) and row.fill.starts_on <= self.today <= row.fill.ends_on:
                 rows, refills = drugs.setdefault(_product(row.fill), ([], []))
                 until = row.fill.ends_on
                 for refill in [*waiting]:
@@ -158,6 +158,11 @@ class View:
         return [Active(*one) for one in drugs.values()]
 
     @property
+    def may_be_active(self) -> list[Row]:
+        """Return the fills without a days' supply that the patient may still use."""
+        return [row for row in self.rows if not has_days(row.fill) and may_end_on(row.fill) >= self.today]
+
+    @property
     def is_calm(self) -> bool:
         """Return whether green may be used. It reads as an all-clear, so nothing else on the page may ask for a look."""
         active = self.active
@@ -165,7 +170,8 @@ class View:
             one.fill.is_sedative for one in active
         )
         is_doubled = any(len(one.rows) > 1 for one in active)
-        return self.is_current and not (self.cautions or self.late or self.findings or is_mixed or is_doubled)
+        is_doubtful = self.cautions or self.late or self.may_be_active
+        return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
 
     @property
     def unnamed_peak(self) -> float | None:
@@ -176,15 +182,17 @@ class View:
 
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:
-        """Yield the two parts of the table that have rows."""
-        for title, is_active in (("Active today", True), ("Ended", False)):
-            if rows := [row for row in self.rows if self.is_active(row.fill) is is_active]:
-                yield title, rows
+        """Yield the parts of the table that have rows."""
+        parts: dict[str, list[Row]] = {"Active today": [], "End unknown": [], "Ended": []}
+        for row in self.rows:
+            known = "Active today" if self.is_active(row.fill) else "Ended"
+            parts[known if has_days(row.fill) else "End unknown"].append(row)
+        yield from ((title, rows) for title, rows in parts.items() if rows)
 
     @property
     def last_supply_on(self) -> date | None:
-        """Return when the last supply ended."""
-        return max((row.fill.ends_on for row in self.rows if not self.is_active(row.fill)), default=None)
+        """Return when the last supply ended, if that is known."""
+        return last_end(row.fill for row in self.rows if not (has_days(row.fill) and self.is_active(row.fill)))
 
     @property
     def mme_top(self) -> float:

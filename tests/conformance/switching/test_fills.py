@@ -25,6 +25,7 @@ from messages.history import Animal
 from messages.import_ import ImportedRows, ImportFills
 from messages.sheets.column_map import ColumnMap
 from store.dispensing import dispensers, registrants
+from tests.clinical.reading import MME, OVERLAP, assessed, says
 from tests.helpers import asap_files, records
 from tests.helpers.asap_writer import Style, write_transaction, write_void, write_zero_report
 from tests.helpers.databases import rows, sqlite_store
@@ -122,6 +123,33 @@ async def test_a_report_says_what_an_imported_fill_lacks(on_sqlite):
     assert '<td role="cell" class="n">unknown</td><td role="cell">unknown</td>' in report_page(report)
     (shown,) = report.fills
     assert (shown.marks, shown.mme_per_day) == (("imported", "written_on_unknown", "days_supply_unknown"), None)
+
+
+async def history_of(switch, *fills):
+    """Import fills, each a product, its days' supply and how many days ago it was filled. Return the report."""
+    await open_account(switch.store, "ADA", PRESCRIBER, dea="AS1234563")
+    for no, (product, days, ago) in enumerate(fills):
+        on = f"{records.NOW - timedelta(days=ago):%Y%m%d}"
+        await switch.imports(asap(fill(f"RX{no}", DSP03=on, DSP05=on, DSP17=on, DSP08=product, DSP10=days)))
+    await switch.office.read_all()
+    return (await switch.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report
+
+
+async def test_rule_93_a_fill_without_a_days_supply_has_no_end(on_sqlite):
+    report = await history_of(on_sqlite, (OPIOID, "", 20), (OPIOID, "15", 20))
+    assert [(one.days_early, one.starts_on) for one in report.fills] == [(None, one.sold_on) for one in report.fills]
+    assert assessed(report, MME)[0] == "cannot_tell"
+    assert not report.summary.mme_is_complete
+    for words in ("Unknown days' supply in fill", "Nothing for certain", "May be active", r"\d\?", "end unknown"):
+        assert says(report, words), words
+    assert not says(report, r"\bearly\b|ended (on )?[a-z]+.\d|\b0 today")
+
+
+@pytest.mark.parametrize(("opioid_ago", "result"), [(10, "cannot_tell"), (100, "not_reached"), (42, "reached")])
+async def test_rule_93_a_benzodiazepine_without_a_days_supply_may_meet_a_later_opioid(on_sqlite, opioid_ago, result):
+    report = await history_of(on_sqlite, (BENZODIAZEPINE, "", 40), (OPIOID, "5", opioid_ago))
+    assert assessed(report, OVERLAP)[0] == result
+    assert says(report, "No day with opioid and benzodiazepine") == (result == "not_reached")
 
 
 @pytest.mark.parametrize(

@@ -133,7 +133,7 @@ def test_rule_93_what_was_not_assessed_comes_first_and_nothing_is_ruled_out():
         assessments=assessed(result="cannot_tell"), summary=changed(report().summary, mme_is_complete=False),
     )  # fmt: skip
     assert report_summary(made).splitlines()[3:] == [
-        "▲ Not assessed  One drug is not known.",
+        "▲ Incomplete    One drug is not known.",
         "                Drug 99912345678 (fill 1, Elm Street Pharmacy)",
         "Active today    Oxycodone 10 mg, 45 MME a day, until December 31",
         "                Drug 99912345678, not assessed, until December 31",
