@@ -13,6 +13,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from messages.files.syncing import sync
 from notifier.render import Mail
 from notifier.transport import Accepted, BeforeFinal, Sent, ServerMisconfigured, Temporary
 
@@ -68,16 +69,7 @@ class FolderTransport:
         except OSError:
             Path(beside).unlink(missing_ok=True)
             raise
-        _sync_names(self._folder)
-
-
-def _sync_names(folder: Path) -> None:
-    """Write the folder's list of names to the disk. Otherwise a power failure may remove the name of a new file."""
-    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)
+        sync(self._folder)
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import signal
-from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from typing import Literal
@@ -45,6 +44,7 @@ from workers.key_uses import warn_of_missing_keys
 from workers.runtime.heartbeat import BEAT_SECONDS, Heartbeat
 from workers.runtime.process import Watchdog, migrated
 from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped, wait_for_any
+from workers.runtime.signals import stop_signals
 from workers.runtime.systemd import notify, show_life
 from workers.scheduling.nightly_proof import NightlyProof
 from workers.scheduling.projection import TreatmentsProjection
@@ -101,7 +101,7 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
             send_privately=private_answers.send,
             notes=notes,
         )
-        stack.enter_context(_signals(stopping))
+        stack.enter_context(stop_signals(stopping))
         if "worker" in roles or "relay" in roles:
             await refuse_wrong_login(settings.amqp_url.get_secret_value())
         if url := settings.amqp_url.get_secret_value():
@@ -302,18 +302,6 @@ async def report_ready(
     notify("READY=1")
     if on_ready is not None:
         on_ready()
-
-
-@contextmanager
-def _signals(stopping: asyncio.Event) -> Iterator[None]:
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stopping.set)
-    try:
-        yield
-    finally:
-        for number in (signal.SIGTERM, signal.SIGINT):
-            loop.remove_signal_handler(number)
 
 
 async def _until_done(

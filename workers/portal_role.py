@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import signal
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from urllib.parse import urlsplit
@@ -16,6 +15,7 @@ from workers.client import Publisher
 from workers.factory import now
 from workers.portal.app import portal_app
 from workers.portal.site import PortalSettings, Site
+from workers.runtime.signals import stop_signals
 from workers.runtime.systemd import notify, show_life
 from workers.settings import Settings
 from workers.web.console.guard import is_loopback
@@ -31,14 +31,12 @@ async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
     Raises:
         Misconfigured: a setting is missing or unsafe, or the address is taken.
     """
-    stopping = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-    async with serving_portal(settings):
-        await refuse_wrong_login(settings.amqp_url.get_secret_value())
-        notify("READY=1")
-        on_ready()
-        await asyncio.gather(show_life(stopping), stopping.wait())
+    with stop_signals(asyncio.Event()) as stopping:
+        async with serving_portal(settings):
+            await refuse_wrong_login(settings.amqp_url.get_secret_value())
+            notify("READY=1")
+            on_ready()
+            await asyncio.gather(show_life(stopping), stopping.wait())
 
 
 @asynccontextmanager

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import datetime
@@ -13,6 +12,7 @@ from messages.errors import Misconfigured
 from workers import factory
 from workers.broker.connection import refuse_wrong_login
 from workers.client import Publisher
+from workers.runtime.signals import stop_signals
 from workers.runtime.systemd import notify, show_life
 from workers.settings import Settings
 from workers.sftp.courier import Courier
@@ -33,14 +33,12 @@ async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]
     Raises:
         Misconfigured: a setting is missing or wrong, or the address or the spool is taken.
     """
-    stopping = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-    await refuse_wrong_login(settings.amqp_url.get_secret_value())
-    async with serving_sftp(settings) as fingerprints:
-        notify("READY=1")
-        on_ready(fingerprints)
-        await asyncio.gather(show_life(stopping), stopping.wait())
+    with stop_signals(asyncio.Event()) as stopping:
+        await refuse_wrong_login(settings.amqp_url.get_secret_value())
+        async with serving_sftp(settings) as fingerprints:
+            notify("READY=1")
+            on_ready(fingerprints)
+            await asyncio.gather(show_life(stopping), stopping.wait())
 
 
 @asynccontextmanager

@@ -16,11 +16,11 @@ from cyclopts import Parameter
 from handlers.policy import Policy
 from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
-from messages.typed import read_date
 from store.contract import Row, Store, Transaction
 from store.operations.audit import record_act
 from store.switching.exports import Query
 from workers.cli.app import AsJson, Why, WrongUse, decision, site_settings, store_to_change
+from workers.cli.options import day_of
 from workers.cli.output import counted, hint, print_json, progress_bar, say
 
 What = Literal["dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups"]
@@ -39,7 +39,10 @@ async def export(
     """Write a table as CSV, in the form that `pmp import` reads. Only you can read the file, and the audit trail has the act."""
     if (from_on or to_on) and what != "fills":
         raise WrongUse("--from and --to are only for fills.")
-    period = _day(from_on, "--from") or date.min, _day(to_on, "--to") or date.max
+    period = (
+        day_of(from_on, option="--from") if from_on else date.min,
+        day_of(to_on, option="--to") if to_on else date.max,
+    )
     if period[0] > period[1]:
         raise WrongUse("--from is after --to.")
     settings = site_settings()
@@ -69,13 +72,6 @@ async def export(
         say(f"Wrote {counted(written, 'row')} to {file}.")
     if left_out:
         hint(f"Left out: {counted(left_out, 'review')} of patients without a fill. The store has no name for them.")
-
-
-def _day(text: str, option: str) -> date | None:
-    try:
-        return read_date(text) if text else None
-    except ValueError as error:
-        raise WrongUse(f"{option} {error}.") from None
 
 
 async def _pages(store: Store, table: Table, period: tuple[date, date], policy: Policy) -> AsyncIterator[Lines]:

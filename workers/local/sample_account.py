@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from messages.registration import Applicant, Consent, RegistrationSubmitted
@@ -28,15 +28,28 @@ async def add_test_account(store: Store, now: datetime) -> None:
     async def unit(tx: Transaction) -> None:
         if await accounts.get(tx, TEST_ACCOUNT) is not None or (await projection_progress.horizon(tx)).seq:
             return
-        await registrations.insert(
-            tx, message, role=message.role, state="administrator", password_hash="", verification_hash="",
-            verification_ends_at=now, now=now, seq=0,
-        )  # fmt: skip
-        registration = await registrations.get(tx, TEST_ACCOUNT)
-        assert registration is not None
-        await registrations.decide(tx, registration, "approved", now=now, by="pmp up", reason=None)
-        await accounts.open_account(
-            tx, registration, set_on=now.date(), expires_on=now.date() + timedelta(days=3650), now=now
-        )
+        expires_on = now.date() + timedelta(days=3650)
+        await open_approved(tx, message, "", by="pmp up", now=now, set_on=now.date(), expires_on=expires_on)
 
     await store.write(unit)
+
+
+async def open_approved(
+    tx: Transaction,
+    message: RegistrationSubmitted,
+    password_hash: str,
+    *,
+    by: str,
+    now: datetime,
+    set_on: date,
+    expires_on: date,
+) -> None:
+    """Store a registration as approved, and open its account. The two days are those of the password."""
+    await registrations.insert(
+        tx, message, role=message.role, state="administrator", password_hash=password_hash, verification_hash="",
+        verification_ends_at=now, now=now, seq=0,
+    )  # fmt: skip
+    registration = await registrations.get(tx, message.registration_id)
+    assert registration is not None
+    await registrations.decide(tx, registration, "approved", now=now, by=by, reason=None)
+    await accounts.open_account(tx, registration, set_on=set_on, expires_on=expires_on, now=now)

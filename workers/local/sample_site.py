@@ -19,11 +19,11 @@ from messages.errors import Misconfigured
 from messages.registration import Applicant, Consent, RegistrationSubmitted
 from store.accounts import accounts, delegates, terms
 from store.contract import Store, Transaction
-from store.registration import agencies, registrations
+from store.registration import agencies
 from store.reviews import projection_progress
 from workers.client import Publisher
 from workers.local.private import write_private
-from workers.local.sample_account import TEST_ACCOUNT
+from workers.local.sample_account import TEST_ACCOUNT, open_approved
 
 LOGINS_FILE: Final = "sample-logins"
 TERMS_VERSION: Final = "2026-01"
@@ -151,14 +151,7 @@ async def _open_account(
         registration_id=_id(name), email=address_of(name), password=f"none.{'A' * 64}", role=user.role, applicant=user.form,
         consent=Consent(terms_version=TERMS_VERSION, agreed_at=now),
     )  # fmt: skip
-    await registrations.insert(
-        tx, message, role=user.role, state="administrator", password_hash=password_hash, verification_hash="",
-        verification_ends_at=now, now=now, seq=0,
-    )  # fmt: skip
-    registration = await registrations.get(tx, _id(name))
-    assert registration is not None
-    await registrations.decide(tx, registration, "approved", now=now, by=_BY, reason=None)
-    await accounts.open_account(tx, registration, set_on=today, expires_on=expires_on, now=now)
+    await open_approved(tx, message, password_hash, by=_BY, now=now, set_on=today, expires_on=expires_on)
 
 
 def _write_logins(file: Path, passwords: Mapping[str, str]) -> None:

@@ -8,6 +8,8 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
+from messages.files.syncing import sync
+
 BYTES_MAX: Final = 10 * 2**20
 """A phone's photo or a scan of a few pages is smaller."""
 PER_REGISTRATION_MAX: Final = 20
@@ -33,11 +35,7 @@ def keep(folder: Path, content: bytes) -> str:
         Path(name).replace(folder / sha256)
     finally:
         Path(name).unlink(missing_ok=True)
-    directory = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    sync(folder)
     return sha256
 
 

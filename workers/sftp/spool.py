@@ -23,6 +23,7 @@ from typing import Final
 from pydantic import TypeAdapter, ValidationError
 
 from messages.errors import Misconfigured
+from messages.files.syncing import sync
 from messages.files.uploads import is_unfinished
 
 _COMPLETE_LATE: Final = timedelta(minutes=15)
@@ -122,7 +123,7 @@ def opened_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> I
         folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         folder.mkdir(mode=0o700, exist_ok=True)
         folder.chmod(0o700)
-        _sync(folder.parent)
+        sync(folder.parent)
         lock = (folder / "lock").open("a")
     except OSError as error:
         raise Misconfigured(f"The folder {folder} (PMP_SFTP_SPOOL) cannot be used: {error.strerror}.") from None
@@ -255,9 +256,9 @@ class Spool:
         draft = self._folder / f"{entry.id}.new"
         draft.touch(mode=0o600)
         draft.write_bytes(_RECORD.dump_json(entry))
-        _sync(draft)
+        sync(draft)
         draft.replace(self._record(entry.id))
-        _sync(self._folder)
+        sync(self._folder)
 
     def _delete(self, file: Entry | Upload) -> None:
         self._used_bytes[file.owner.user] -= file.size_bytes
@@ -281,11 +282,3 @@ class Spool:
 
 def _full() -> OSError:
     return OSError(errno.ENOSPC, "The server has no room for this file now. Try again later.")
-
-
-def _sync(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
