@@ -23,6 +23,14 @@ _CHANGES_MAX: Final = 100
 _WORDS_MAX: Final = 4
 
 
+def _query(asked: ListRequested) -> str:
+    if asked.only:
+        return "lists_accounts.one"
+    if asked.search:
+        return "lists_accounts.found"
+    return "lists_accounts.in_state" if asked.state else "lists_accounts.all"
+
+
 def _wanted(asked: ListRequested) -> Mapping[str, str]:
     """Return the search as a number, and as the patterns of its words."""
     search = (asked.search or "").strip()
@@ -46,7 +54,7 @@ async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAc
     states=get_args(State),
     is_searchable=True,
     is_slow=True,
-    query=lambda asked: "lists_accounts.one" if asked.only else "lists_accounts.found",
+    query=_query,
     values=_wanted,
 )
 async def accounts(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAccount]:

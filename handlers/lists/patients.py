@@ -39,7 +39,9 @@ async def alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[RaisedAle
     return [shown(RaisedAlert, row, patient=await _recent_patient(context, row["patient_id"])) for row in rows]
 
 
-@newest_first(owners.administrator, page=25)
+@newest_first(
+    owners.administrator, page=25, query=lambda asked: "lists.posted_alert" if asked.only else "lists.posted_alerts"
+)
 async def posted_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[PostedAlert]:
     """Alerts that users posted about patients."""
     found = []

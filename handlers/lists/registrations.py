@@ -28,10 +28,10 @@ async def registration(context: AnyContext, rows: Sequence[Row]) -> Sequence[Lis
 def _query(asked: ListRequested) -> str:
     if asked.only:
         return "lists_registrations.one"
-    if asked.search or asked.state == "all":
+    if asked.search:
         return "lists_registrations.found"
-    if asked.state == "pending":
-        return "lists_registrations.pending"
+    if asked.state in ("all", "pending"):
+        return f"lists_registrations.{asked.state}"
     return "lists_registrations.in_state" if asked.state else "lists_registrations.waiting"
 
 
@@ -41,6 +41,7 @@ def _query(asked: ListRequested) -> str:
     query=_query,
     states=("all", "pending", *get_args(Pending), *get_args(stored.Closed)),
     is_searchable=True,
+    is_slow=True,
 )
 async def registrations(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedRegistration]:
     """Registrations with form, documents and warnings. Without a filter, those that wait for a decision."""

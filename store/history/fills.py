@@ -49,7 +49,7 @@ async def newest(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
 async def of_prescriber(tx: Transaction, numbers: Collection[str], *, from_on: date, to_on: date, most: int) -> Found:
     """Return the active records under these numbers of a prescriber, the newest months first, until there are ``most``.
 
-    There is no index by prescriber, because it would make storing a record much slower. So this reads all records of a month.
+    The projection's index finds them. A record that was corrected to another prescriber is still in it for a while.
     """
     span = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
     new = await unread(tx, (), from_on=from_on, to_on=to_on)
@@ -57,7 +57,7 @@ async def of_prescriber(tx: Transaction, numbers: Collection[str], *, from_on: d
     for month in reversed(await months(tx)):
         if month_of(span["from_on"]) <= month <= month_of(span["to_on"]) and len(found) < most:
             rows = await tx.rows("fills.of_prescriber", month=month, numbers=json.dumps(sorted(numbers)), **span)
-            found |= {tuple(row)[:6]: row for row in rows}
+            found |= {tuple(row)[:6]: row for row in rows if _prescriber(row) in numbers}
     return Found(sorted(found.values(), key=lambda row: str(row["filled_on"]), reverse=True), new.complete_to)
 
 

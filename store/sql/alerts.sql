@@ -56,7 +56,7 @@ GROUP BY prescriber, noticed_on ORDER BY prescriber, noticed_on LIMIT :most
 SELECT p.patient_key, p.part, p.alert_id, p.concern, p.text, p.posted_at,
     coalesce(a.first_name || ' ' || a.last_name, p.author_id) AS author
 FROM patient_alerts AS p LEFT JOIN accounts AS a ON a.account_id = p.author_id
-WHERE p.patient_key IN (SELECT value FROM json_each(:keys)) AND p.state = 'posted' ORDER BY p.no DESC
+WHERE p.patient_key IN (SELECT value FROM json_each(:keys)) AND +p.state = 'posted' ORDER BY p.no DESC
 
 -- name: of_keys postgres
 SELECT p.patient_key, p.part, p.alert_id, p.concern, p.text, p.posted_at,

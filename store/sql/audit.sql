@@ -53,7 +53,7 @@ SELECT no, acted_at, actor, act, message_id, record FROM audit WHERE no = :no
 -- name: of_record
 -- The newest acts on a record. An empty actor selects all.
 SELECT no, chain, place, acted_at, actor, on_behalf, act, outcome, message_id, record, changes, hash FROM audit
-WHERE record = :record AND acted_at >= :since AND (:actor = '' OR on_behalf = :actor OR actor = :actor)
+WHERE record = :record AND record <> '' AND acted_at >= :since AND (:actor = '' OR on_behalf = :actor OR actor = :actor)
 ORDER BY acted_at DESC, no DESC LIMIT :most
 
 -- name: of_actor

@@ -77,27 +77,29 @@ WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_
 SELECT received_at FROM inbox WHERE seq = :seq
 
 -- name: of_prescriber sqlite
--- Rules 100, 102: The active records of a month under a prescriber's numbers. This reads all patients of the month.
+-- Rules 100, 102: The active records of a month under a prescriber's numbers.
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
     d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
     d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
     d.state, d.revision, d.received_on, d.said_at
-FROM patient_records AS r CROSS JOIN dispensations AS d
-WHERE r.month = :month AND r.prescriber IN (SELECT value FROM json_each(:numbers))
+FROM patient_records AS r INDEXED BY patient_records_by_prescriber CROSS JOIN dispensations AS d
+WHERE r.month = :month AND r.prescriber IN (SELECT value FROM json_each(:numbers)) AND r.prescriber <> ''
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on
     AND d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
     AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill AND d.state = 'active'
 
 -- name: of_prescriber postgres
+-- The subquery hides the month from the planner. A month that is newer than the statistics would look empty, and be read whole.
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.patient_last_name,
     d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species, d.prescriber_dea,
     d.prescriber_npi, d.written_on, d.days_supply, d.product_id, d.ingredients, d.marks, d.payment_type, d.original,
     d.state, d.revision, d.received_on, d.said_at
-FROM (SELECT * FROM patient_records WHERE month = :month AND filled_on >= :from_on AND filled_on <= :to_on
-    AND prescriber = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))) OFFSET 0) AS r
+FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS k(value)
+CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = (SELECT CAST(:month AS bigint))
+    AND prescriber = k.value AND prescriber <> '' OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispenser AND d.prescription_number = r.prescription_number AND d.filled_on = r.filled_on
     AND d.fill_number = r.fill_number AND d.quantity = r.quantity AND d.partial_fill = r.partial_fill OFFSET 0) AS d
-WHERE d.state = 'active'
+WHERE d.state = 'active' AND r.filled_on >= :from_on AND r.filled_on <= :to_on
 
 -- name: of_dispenser
 -- Rule 100: The newest active records of a pharmacy. This reads the whole part of the pharmacy in the index.

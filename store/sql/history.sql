@@ -47,13 +47,15 @@ UPDATE history_requests SET state = :state, decided_by = :decided_by, decided_at
 WHERE request_id = :request_id AND state = 'received'
 
 -- name: expire
-UPDATE history_requests SET state = 'expired' WHERE state = 'approved' AND collect_until < :today
+-- SQLite uses a partial index only if the query repeats its condition.
+UPDATE history_requests SET state = 'expired'
+WHERE state IN ('received', 'approved') AND state = 'approved' AND collect_until < :today
 
 -- name: waiting
 -- The requests that wait for an administrator.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
-FROM history_requests WHERE state = 'received' AND no > :after ORDER BY no LIMIT :most
+FROM history_requests WHERE state IN ('received', 'approved') AND state = 'received' AND no > :after ORDER BY no LIMIT :most
 
 -- name: of_user
 -- Rule 114: A user's own requests and those of delegates for this user, newest first.

@@ -48,7 +48,11 @@ WHERE a.author_id = :owner AND a.no < :after AND CAST(:only AS TEXT) IN ('', a.a
 -- name: posted_alerts
 -- Rule 28: Alerts of users that are not withdrawn, the latest first.
 SELECT no AS mark, alert_id, patient_key, part, author_id AS author, concern, text, posted_at, withdrawn_at FROM patient_alerts
-WHERE state = 'posted' AND no < :after AND CAST(:only AS TEXT) IN ('', alert_id) ORDER BY no DESC LIMIT :most
+WHERE state = 'posted' AND no < :after ORDER BY no DESC LIMIT :most
+
+-- name: posted_alert
+SELECT no AS mark, alert_id, patient_key, part, author_id AS author, concern, text, posted_at, withdrawn_at FROM patient_alerts
+WHERE alert_id = :only AND state = 'posted' AND no < :after
 
 -- name: submissions
 -- Rule 47: The submissions of a sender with their reports, the latest first.

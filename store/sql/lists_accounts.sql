@@ -3,6 +3,16 @@ SELECT a.no AS mark, a.account_id, a.email, a.role, a.state, a.first_name, a.las
     a.approved_at, a.password_expires_on
 FROM accounts AS a WHERE a.account_id = :only AND a.no < :after
 
+-- name: all
+SELECT no AS mark, account_id, email, role, state, first_name, last_name, phone, facility, job, employment, approved_at,
+    password_expires_on
+FROM accounts WHERE no < :after ORDER BY no DESC LIMIT :most
+
+-- name: in_state
+SELECT no AS mark, account_id, email, role, state, first_name, last_name, phone, facility, job, employment, approved_at,
+    password_expires_on
+FROM accounts WHERE state = :state AND no < :after ORDER BY no DESC LIMIT :most
+
 -- name: found sqlite
 -- Accounts with all the words in their address or name, also the name on the form, or with a number. The newest come first.
 SELECT a.no AS mark, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.job, a.employment,

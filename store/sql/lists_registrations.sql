@@ -30,6 +30,12 @@ FROM registrations
 WHERE decided_at IS NULL AND state_since || ' ' || registration_id > :after
 ORDER BY mark LIMIT :most
 
+-- name: all
+SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,
+    decision_reason AS reason, submitted_at, verified_at, decided_by
+FROM registrations WHERE state_since || ' ' || registration_id > :after
+ORDER BY mark LIMIT :most
+
 -- name: in_state
 -- The registrations in one state.
 SELECT state_since || ' ' || registration_id AS mark, registration_id, email, role, state, state_since AS since,

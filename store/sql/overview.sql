@@ -67,8 +67,8 @@ WITH about AS (
     UNION SELECT a.actor, a.message_id FROM tickets t JOIN audit a ON a.record = t.ticket_id AND a.record <> ''
     WHERE t.number = :reference AND t.number <> ''
 ), found AS (
-    SELECT i.seq FROM about a JOIN inbox i ON i.sender = a.actor AND i.message_id = a.message_id
-    UNION SELECT o.seq FROM about a JOIN origins o ON o.message_id = a.message_id AND o.sender = a.actor
+    SELECT i.seq FROM about JOIN inbox i ON i.sender = about.actor AND i.message_id = about.message_id
+    UNION SELECT o.seq FROM about JOIN origins o ON o.message_id = about.message_id AND o.sender = about.actor
     UNION SELECT seq FROM submissions WHERE transaction_control = :reference
     UNION SELECT seq FROM submissions WHERE file_name = :reference AND file_name <> ''
     UNION SELECT seq FROM deferred

@@ -13,17 +13,21 @@ ON CONFLICT (patient_id, other_id) DO UPDATE SET state = 'merged', decided_at = 
     decided_by = excluded.decided_by, reason = excluded.reason, merge_seq = excluded.merge_seq
 
 -- name: join
--- The two persons of a proposal are one now, because of another merge.
+-- The two persons of a proposal are one now, because of another merge. With ||, no engine reads all proposals of a state.
 UPDATE patient_proposals SET state = 'merged', decided_at = :decided_at, decided_by = :decided_by, reason = :reason,
     merge_seq = :merge_seq
-WHERE state IN ('open', 'declined') AND other_id <> '' AND (patient_id = :patient_key OR other_id = :patient_key)
+WHERE no IN (SELECT no FROM patient_proposals WHERE patient_id = :patient_key
+        UNION ALL SELECT no FROM patient_proposals WHERE other_id = :patient_key AND other_id <> '')
+    AND state || '' IN ('open', 'declined') AND other_id <> ''
     AND coalesce((SELECT a.patient_id FROM patient_aliases AS a WHERE a.patient_key = patient_proposals.patient_id), patient_id)
         = coalesce((SELECT a.patient_id FROM patient_aliases AS a WHERE a.patient_key = patient_proposals.other_id), other_id)
 
 -- name: part
 -- The two persons of a merge are two again.
 UPDATE patient_proposals SET state = 'declined', decided_at = :decided_at, decided_by = :decided_by, reason = :reason
-WHERE state = 'merged' AND (patient_id = :patient_key OR other_id = :patient_key)
+WHERE no IN (SELECT no FROM patient_proposals WHERE patient_id = :patient_key
+        UNION ALL SELECT no FROM patient_proposals WHERE other_id = :patient_key AND other_id <> '')
+    AND state || '' = 'merged'
     AND coalesce((SELECT a.patient_id FROM patient_aliases AS a WHERE a.patient_key = patient_proposals.patient_id), patient_id)
         <> coalesce((SELECT a.patient_id FROM patient_aliases AS a WHERE a.patient_key = patient_proposals.other_id), other_id)
 

@@ -37,9 +37,9 @@ LEFT JOIN held_credentials AS held ON held.account_id = registration_id AND held
 WHERE registration_id = :account_id
 
 -- name: accounts_with sqlite
--- The accounts whose form or licence has this DEA number or NPI. This reads all forms, so use it only for rare questions.
+-- The accounts whose form or licence has this DEA number or NPI.
 SELECT registration_id AS account_id FROM registrations
-WHERE :number IN (upper(applicant ->> 'dea_number'), applicant ->> 'npi')
+WHERE upper(CAST(applicant AS TEXT) ->> 'dea_number') = :number OR CAST(applicant AS TEXT) ->> 'npi' = :number
 UNION SELECT account_id FROM held_credentials WHERE credential = 'dea' AND number_key = :number
 
 -- name: accounts_with postgres

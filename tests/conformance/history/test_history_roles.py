@@ -23,7 +23,7 @@ from store.contract import Store
 from store.registration import agencies
 from tests.helpers.histories import Office, a_key
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
-from tests.helpers.records import know_drugs
+from tests.helpers.records import bring, know_drugs, record
 
 ROBIN = ("Robin", "Example", "1980-01-31")
 SAM = {"last_name": "PRESCRIBER", "first_name": "SAM"}
@@ -68,6 +68,20 @@ async def test_rule_102_a_prescriber_lists_the_fills_under_their_own_numbers(off
     assert answer.report is not None
     assert (len(answer.report.fills), answer.report.patient) == (3, None)
     assert {one.last_name for one in answer.report.patients or ()} == {"EXAMPLE", "OTHER"}
+
+
+async def test_rule_102_a_corrected_fill_changes_its_prescriber_at_once(office):
+    """The projection's index has it under the wrong prescriber until the correction is read."""
+    await open_account(office.store, "EVE", PRESCRIBER, last_name="Prescriber", dea="BT1234563")
+    filled_on = office.now.date() - timedelta(days=5)
+    await bring(office.store, record("RX", filled_on=filled_on))
+    await office.read_all()
+    await bring(office.store, record("RX", filled_on=filled_on, status="revise", prescriber=SAM | {"dea": "BT1234563"}))
+    for turn in ("before", "after"):
+        for reader, expected in (("ADA", []), ("EVE", ["RX"])):
+            answer = await office.open(HistoryActivityRequested, requester=reader, request_id=f"{reader}-{turn}")
+            assert prescriptions(answer) == expected
+        await office.read_all()
 
 
 async def test_rule_102_the_number_of_another_prescriber_opens_nothing(office: Office) -> None:

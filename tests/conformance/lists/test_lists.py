@@ -126,6 +126,8 @@ async def test_alerts_reach_the_prescriber_and_posted_ones_the_administrators(of
     await office.send(PatientAlertPosted(alert_id="A-1", author="BO", patient=ROBIN, concern="misuse", text="Look."))
     (posted,) = (await read(office, "posted_alerts", administrator=ADMINISTRATOR)).items
     assert (posted.patient.first_name, posted.author, posted.text) == ("ROBIN", "BO", "Look.")
+    for only, expected in (("A-1", (posted,)), ("A-2", ())):
+        assert (await read(office, "posted_alerts", administrator=ADMINISTRATOR, only=only)).items == expected
 
 
 async def test_tickets_have_their_answers_and_pages(office: Office) -> None:
