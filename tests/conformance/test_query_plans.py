@@ -1,0 +1,94 @@
+"""No request scans a growing table: every statement is planned on both engines.
+
+A read is fine if it finds one row, the rows of one owner, or one page. Anything else is a scan: also a walk over an index, or a
+range of everybody's rows, such as a month. `plan_exceptions.py` says what an owner is, and which scans are accepted.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from contextlib import closing
+from fnmatch import fnmatchcase
+
+import asyncpg
+import pytest
+
+from store.statements import _statement, statements
+from tests.conformance import plan_exceptions
+from tests.helpers.databases import create_tables
+from tests.helpers.plans import PostgresPlanner, SqlitePlanner
+
+NARROW, SMALL_TABLES, OPEN_WORK, BOUNDED, JOBS = (
+    {entry for entries in getattr(plan_exceptions, name).values() for entry in entries.split()}
+    for name in ("NARROW", "SMALL_TABLES", "OPEN_WORK", "BOUNDED", "JOBS")
+)
+ADVICE = "Let an index serve these reads, or give the reason in tests/conformance/plan_exceptions.py:"
+
+SCANS = {
+    "no index": "SELECT no FROM history_requests WHERE reason = :reason",
+    "a change": "UPDATE history_requests SET subject = '' WHERE reason = :reason",
+    "a whole index": "SELECT count(*) FROM history_requests WHERE asked_at LIKE :pattern",
+    "not the first column": "SELECT month FROM patient_records WHERE patient_key = :key",
+    "everybody's month": "SELECT zip FROM patient_records WHERE month = :month AND dispenser = :dispenser",
+    "everybody's time": "SELECT no FROM history_requests WHERE asked_at >= :since",
+    "everybody's state": "SELECT email FROM registrations WHERE state = :state",
+    "a page with a filter": "SELECT no FROM history_requests WHERE no < :no AND reason = :reason ORDER BY no DESC LIMIT 9",
+    "a page after sorting": "SELECT no FROM history_requests WHERE no < :no ORDER BY reason LIMIT 9",
+    "a partial index's condition is missing": "SELECT no FROM history_requests WHERE on_behalf_of = :account_id",
+    "the inside of a join": "SELECT h.no FROM accounts a JOIN history_requests h ON h.reason = a.email WHERE a.no = :no",
+    "a subquery": "SELECT (SELECT count(*) FROM tickets AS t WHERE t.subject = email) FROM accounts WHERE no = :no",
+}
+
+
+def excuses(name, read):
+    """Return the entries that accept a read, of the first list that has any."""
+    return (
+        {*read.fixed, *(f"{read.table}.{column}" for column in read.fixed)} & NARROW
+        or {read.table} & SMALL_TABLES
+        or {read.index} & OPEN_WORK
+        or {f"{name}:{read.table}"} & BOUNDED
+        or {pattern for pattern in JOBS if fnmatchcase(name, pattern)}
+    )
+
+
+async def judge(planner, some):
+    """Return the scans in these statements, and the entries that accepted other reads."""
+    scans, used = [], set()
+    for statement in some:
+        for read in await planner.reads(statement):
+            if not (read.is_one_row or read.is_page):
+                found = excuses(statement.name, read)
+                used |= found
+                if not found:
+                    scans.append(f"{statement.name} reads {read}")
+    return scans, used
+
+
+async def check(planner, engine):
+    """Fail on a scan, and on a known scan that is not noticed. Return the entries that were needed."""
+    missed = [name for name, sql in SCANS.items() if not (await judge(planner, [_statement(name, sql, engine)]))[0]]
+    assert missed == []
+    scans, used = await judge(planner, statements(engine).values())
+    assert not scans, "\n".join([ADVICE, *scans])
+    return used
+
+
+@pytest.fixture
+def sqlite(tmp_path):
+    with closing(sqlite3.connect(create_tables(tmp_path / "pmp.db"))) as connection:
+        yield SqlitePlanner(connection)
+
+
+async def test_sqlite_scans_no_growing_table(sqlite):
+    await check(sqlite, "sqlite")
+
+
+async def test_postgres_scans_no_growing_table_and_no_exception_is_stale(sqlite, fresh_postgres_url):
+    connection = await asyncpg.connect(fresh_postgres_url, statement_cache_size=0)
+    try:
+        used = await check(await PostgresPlanner.on(connection, NARROW), "postgres")
+    finally:
+        await connection.close()
+    _, used_by_sqlite = await judge(sqlite, statements("sqlite").values())
+    stale = (SMALL_TABLES | OPEN_WORK | BOUNDED | JOBS) - used - used_by_sqlite
+    assert not stale, f"Remove from tests/conformance/plan_exceptions.py: {' '.join(sorted(stale))}"

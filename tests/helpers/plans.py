@@ -1,0 +1,236 @@
+"""Ask both engines how they would run a statement, and describe each read of a table in the same terms."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from dataclasses import dataclass
+from itertools import groupby, takewhile
+from operator import itemgetter
+
+_STEP = re.compile(
+    r"(?:SCAN|SEARCH) (?P<name>\w+)(?: USING (?P<automatic>AUTOMATIC )?(?:PARTIAL )?(?:COVERING )?"
+    r"(?:INDEX(?: (?P<index>\w+))?|(?P<key>(?:INTEGER )?PRIMARY KEY)))?(?: \((?P<terms>.*)\))?"
+)
+_POSTGRES_INDEXES = """
+    SELECT indexrelid::regclass::text AS name, indrelid::regclass::text AS of_table, indisunique,
+        ARRAY(SELECT pg_get_indexdef(indexrelid, place, true) FROM generate_series(1, indnkeyatts) AS place) AS keys
+    FROM pg_index JOIN pg_class ON oid = indrelid WHERE relnamespace = current_schema()::regnamespace
+"""
+_POSTGRES_COLUMNS = """
+    SELECT table_name, column_name, data_type, is_nullable = 'YES' AS is_nullable,
+        EXISTS (SELECT FROM pg_index WHERE indrelid = table_name::text::regclass AND indnkeyatts > 1
+            AND indkey[0] = ordinal_position) AS is_leading,
+        (SELECT string_agg(pg_get_expr(indpred, indrelid), ' ') FROM pg_index
+            WHERE indrelid = table_name::text::regclass) AS conditions
+    FROM information_schema.columns WHERE table_schema = current_schema() AND is_generated = 'NEVER' ORDER BY table_name
+"""
+_POSTGRES_CONSTRAINTS = """
+    SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname)
+    FROM pg_constraint WHERE contype IN ('c', 'f') AND connamespace = current_schema()::regnamespace
+"""
+_ROWS = 100
+_POSTGRES_GROWN = """
+    UPDATE pg_class SET reltuples = reltuples * 10000 WHERE relnamespace = current_schema()::regnamespace AND reltuples > 0
+"""
+"""The planner then takes each table for a million rows."""
+_POSTGRES_SETTINGS = """
+    SET plan_cache_mode = force_generic_plan; SET jit = off;
+    SET enable_seqscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_material = off;
+"""
+"""With these settings the planner takes an index wherever one can serve, although the tables have few pages."""
+
+
+@dataclass(frozen=True)
+class Read:
+    """One step of a plan that reads a table."""
+
+    table: str
+    index: str = ""
+    fixed: tuple[str, ...] = ()
+    """The leading columns of the index that are compared for equality. Only they narrow what is read."""
+    is_one_row: bool = False
+    is_page: bool = False
+    """Whether it stops at a limit, and passes over no row on its way."""
+
+    def __str__(self):
+        return f"{self.table} by {self.index or 'no index'} ({', '.join(self.fixed) or 'no column fixed'})"
+
+
+def _key_name(expression):
+    """Return the last column or JSON field of an index's key: `email` for `lower(email)`."""
+    return re.findall(r"[a-z_]\w*", re.sub(r"::\w+|\b(ASC|DESC)\b", "", expression))[-1]
+
+
+def _outside_parentheses(text, separator):
+    """Split a text at each separator that is not inside parentheses."""
+    parts = []
+    for piece in text.split(separator):
+        if parts and parts[-1].count("(") > parts[-1].count(")"):
+            parts[-1] += separator + piece
+        else:
+            parts.append(piece)
+    return parts
+
+
+class SqlitePlanner:
+    """Without statistics, which the product never collects, SQLite plans alike for empty and for full tables."""
+
+    def __init__(self, connection):
+        self._connection = connection
+        self._columns, self._keys, self._indexes = {}, {}, {}
+        for (table,) in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall():
+            columns = connection.execute("SELECT name, pk FROM pragma_table_info(?) ORDER BY pk", [table]).fetchall()
+            self._columns[table] = {name for name, _ in columns}
+            self._keys[table] = [name for name, place in columns if place]
+            for _, index, is_unique, *_ in connection.execute(f"PRAGMA index_list({table})").fetchall():
+                self._indexes[index] = (table, is_unique, *self._definition(index))
+        self.tables = set(self._columns)
+
+    def _definition(self, index):
+        """Return the names of an index's keys, and all words of its keys and its condition."""
+        found = self._connection.execute("SELECT sql FROM sqlite_master WHERE name = ?", [index]).fetchone()
+        if found is None or found[0] is None:
+            keys = [row[2] for row in self._connection.execute(f"PRAGMA index_info({index})")]
+            return keys, set(keys)
+        text = found[0].partition("(")[2]
+        keys = _outside_parentheses(re.split(r"\sWHERE\s", text)[0].strip()[:-1], ",")
+        return [_key_name(key) for key in keys], set(re.findall(r"\w+", text))
+
+    async def reads(self, statement):
+        plan = self._connection.execute(f"EXPLAIN QUERY PLAN {statement.sql}", [None] * len(statement.parameters))
+        rows = plan.fetchall()
+        sorted_parents = {parent for _, parent, _, text in rows if re.match("USE TEMP B-TREE FOR (?!RIGHT|LAST)", text)}
+        tables_of = defaultdict(set, {table: {table} for table in self.tables})
+        for table, alias in re.findall(r"(?=\b(\w+) (?:AS )?([a-z]\w*))", statement.sql):
+            if table in self.tables:
+                tables_of[alias].add(table)
+        found, loops = [], set()
+        for _, parent, _, text in rows:
+            if (step := _STEP.match(text)) is None:
+                continue
+            can_stop = parent not in sorted_parents and parent not in loops
+            loops.add(parent)
+            if "VIRTUAL TABLE" not in text:
+                tables = [self._indexes[step["index"]][0]] if step["index"] else tables_of[step["name"]]
+                found += [self._read(table, step, statement.sql, can_stop) for table in tables]
+        return found
+
+    def _read(self, table, step, sql, can_stop):
+        if step["automatic"]:  # SQLite reads the whole table to build this index.
+            return Read(table)
+        own_key = self._keys[table]
+        _, is_unique, keys, words = self._indexes.get(step["index"], (table, True, own_key, set()))
+        terms = (step["terms"] or "").split(" AND ")
+        equal = len([*takewhile(lambda term: re.fullmatch(r"(\w+|<expr>)=\?", term), terms)])
+        fixed = tuple([*keys, *own_key][:equal])
+        is_page = can_stop and self._is_page(table, sql, {*words, *keys, *own_key})
+        index = step["index"] or ("its key" if step["key"] else "")
+        return Read(table, index, fixed, bool(fixed and is_unique and equal >= len(keys)), is_page)
+
+    def _is_page(self, table, sql, indexed):
+        """Judge by the text, because the plan shows neither limits nor filters.
+
+        Each query of the table must have a limit or ask for one end, and name only columns of the index, or else go by the key.
+        """
+        are_pages = []
+        for start in re.finditer(rf"(\b(?:min|max)\([\w.]+\)(?:, 0\))?(?: AS \w+)?\s+)?FROM {table}\b", sql):
+            query = _to_its_end(sql[start.end() :])
+            if not re.match(r"\s+WHERE (no|seq) (=|IN) ", query):
+                named = set(re.findall(r"\w+", query)) & self._columns[table]
+                is_plain = named <= indexed and not re.search(r"\b(EXISTS|JOIN)\b", query)
+                are_pages.append(is_plain and bool(start[1] or "LIMIT" in query))
+        return bool(are_pages) and all(are_pages)
+
+
+def _to_its_end(text):
+    """Return the text up to the parenthesis that closes its query."""
+    depth = 0
+    for place, letter in enumerate(text):
+        depth += {"(": 1, ")": -1}.get(letter, 0)
+        if depth < 0:
+            return text[:place]
+    return text
+
+
+class PostgresPlanner:
+    """Shows generic plans, which hold for all values. The server may change to one after a statement's fifth run."""
+
+    def __init__(self, connection, indexes):
+        self._connection = connection
+        self._indexes = {
+            row["name"]: (row["of_table"], row["indisunique"], [_key_name(key) for key in row["keys"]])
+            for row in indexes
+        }
+        self.tables = {table for table, *_ in self._indexes.values()}
+
+    @classmethod
+    async def on(cls, connection, narrow):
+        """Fill a scratch database with meaningless rows. In an empty one, walking a partial index would cost nothing."""
+        script = [sql for (sql,) in await connection.fetch(_POSTGRES_CONSTRAINTS)]
+        for table, group in groupby(await connection.fetch(_POSTGRES_COLUMNS), itemgetter("table_name")):
+            values = {f'"{column["column_name"]}"': _value_of(column, narrow) for column in group}
+            script.append(
+                f"INSERT INTO {table} ({', '.join(values)}) SELECT {', '.join(values.values())} "
+                f"FROM generate_series(1, {_ROWS}) AS n ON CONFLICT DO NOTHING; ANALYZE {table}"
+            )
+        await connection.execute(";".join([*script, _POSTGRES_GROWN, _POSTGRES_SETTINGS]))
+        return cls(connection, await connection.fetch(_POSTGRES_INDEXES))
+
+    async def reads(self, statement):
+        if statement.sql.startswith("LOCK "):
+            return []
+        values = f"({', '.join(['NULL'] * len(statement.parameters))})" if statement.parameters else ""
+        await self._connection.execute(f"DEALLOCATE ALL; PREPARE planned AS {statement.sql}")
+        (plan,) = json.loads(await self._connection.fetchval(f"EXPLAIN (FORMAT JSON) EXECUTE planned{values}"))
+        return [read for read in self._reads(plan["Plan"], is_limited=False) if read.table in self.tables]
+
+    def _reads(self, node, is_limited):
+        kind = node["Node Type"]
+        is_limited = kind == "Limit" or (is_limited and "Filter" not in node and "Join Filter" not in node)
+        if kind == "Seq Scan":
+            yield Read(node["Relation Name"], is_page=is_limited)
+        elif node.get("Index Name") in self._indexes:
+            table, is_unique, keys = self._indexes[node["Index Name"]]
+            equal = _equal_keys(node.get("Index Cond", ""))
+            fixed = tuple(takewhile(equal.__contains__, keys))
+            yield Read(table, node["Index Name"], fixed, is_unique and len(fixed) == len(keys), is_limited)
+        streams = kind in (
+            "Limit",
+            "LockRows",
+            "Result",
+            "Subquery Scan",
+            "Nested Loop",
+            "Unique",
+            "Incremental Sort",
+            "Append",
+        )
+        for child in node.get("Plans", ()):
+            is_source = child["Parent Relationship"] in ("Outer", "Subquery", "Member")
+            yield from self._reads(child, is_limited and streams and is_source)
+
+
+def _value_of(column, narrow):
+    """Return SQL for a column's value in row `n`.
+
+    Each row has another. But a value that a partial index asks for is rare, and a column that begins an index without being
+    narrow, such as a month, has only five.
+    """
+    name, conditions, type_ = column["column_name"], column["conditions"] or "", column["data_type"]
+    asked = " ".join(re.findall(rf"\b{name} (?:=|<>) [^)]*", conditions))
+    if rare := dict.fromkeys(re.findall(r"'[^']+'", asked)):
+        return f"coalesce((ARRAY[{', '.join(rare)}])[n], 'other')"
+    value = "n"
+    if column["is_leading"] and not {name, f"{column['table_name']}.{name}"} & narrow:
+        value = "repeat('1', n % 5)" if type_ == "text" else "n % 5"
+    if column["is_nullable"] and re.search(rf"\b{name} IS\b", conditions):
+        value = f"CASE WHEN n % 2 = 0 THEN {value} END"
+    return f"CAST(CAST({value} AS text) AS {type_})"
+
+
+def _equal_keys(condition):
+    """Return the keys that a condition like `((a = $1) AND (b > $2))` compares for equality."""
+    terms = _outside_parentheses(condition[1:-1], " AND ")
+    sides = [_outside_parentheses(term[1:-1] if len(terms) > 1 else term, " = ") for term in terms]
+    return {_key_name(left) for left, *right in sides if right}
