@@ -1,4 +1,4 @@
-"""Compare how fast this version and another one store files and answer histories: ``python -m bench.versions FOLDER``.
+"""Compare how fast this version and another one store records and answer histories: ``python -m bench.versions FOLDER``.
 
 Both workers share one core at the same time. So a machine whose speed changes slows down both equally.
 """
@@ -182,6 +182,7 @@ async def _compare(stages: Sequence[tuple[Stage, str]], server: str | None, drug
     async with AsyncExitStack() as stack:
         versions = [await stack.enter_async_context(_running(*one, server, drugs, "worker")) for one in stages]
         await _measure(f"{engine}, records stored", versions, store_files)
+    await _compare_singles(stages, server, drugs, journal=False)
     async with AsyncExitStack() as stack:
         roles = ("worker", "scheduler")
         versions = [await stack.enter_async_context(_running(*one, server, drugs, *roles)) for one in stages]
@@ -192,11 +193,13 @@ async def _compare(stages: Sequence[tuple[Stage, str]], server: str | None, drug
         await _measure(f"{engine}, histories answered", versions, _answer)
 
 
-async def _compare_with_journal(stages: Sequence[tuple[Stage, str]], server: str | None, drugs: Path) -> None:
+async def _compare_singles(
+    stages: Sequence[tuple[Stage, str]], server: str | None, drugs: Path, *, journal: bool
+) -> None:
     engine = "PostgreSQL" if server else "SQLite"
     bodies = iter(record_bodies(_ROUNDS * sum(size for _, size in _SINGLES)))
     async with AsyncExitStack() as stack:
-        running = (_running(*one, server, drugs, "worker", journal=True) for one in stages)
+        running = (_running(*one, server, drugs, "worker", journal=journal) for one in stages)
         versions = await asyncio.gather(*map(stack.enter_async_context, running))
         for at_once, size in _SINGLES:
             work = partial(_send_singly, list(islice(bodies, _ROUNDS * size)), at_once)
@@ -210,7 +213,7 @@ def main() -> None:
         "--drugs", type=Path, default=Path(products.__file__).with_name("fda"),
         help="a folder with the FDA's product.txt and package.txt; by default, a few of their rows",
     )  # fmt: skip
-    parser.add_argument("--journal", action="store_true", help="instead compare single messages, with the journal on")
+    parser.add_argument("--journal", action="store_true", help="compare only single messages, with the journal on")
     given, stages = parser.parse_args(), []
     if not Path(given.folder, "bench", "worker.py").is_file():  # Python would silently import this version instead.
         parser.error("The folder does not contain a version of this project.")
@@ -219,8 +222,9 @@ def main() -> None:
             broker = stack.enter_context(private_rabbitmq(print))
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pmp-bench-")))
             stages.append((Stage(broker.amqp_url, broker.management_url or "", folder), code))
+        compare = partial(_compare_singles, journal=True) if given.journal else _compare
         for server in (None, stack.enter_context(private_node("private-postgres", print)).facts["url"]):
-            asyncio.run((_compare_with_journal if given.journal else _compare)(stages, server, given.drugs))
+            asyncio.run(compare(stages, server, given.drugs))
 
 
 if __name__ == "__main__":
