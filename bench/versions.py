@@ -22,7 +22,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from bench.load import FILE_KIND, FILE_QUEUE, RECORD_KIND, dea_number, file_bodies, fill, made_at, record_bodies
+from bench.load import FILE_KIND, FILE_QUEUE, RECORD_KIND, dea_number, file_bodies, fill, made_at, record_bodies, user
 from bench.stage import Stage, cpu_seconds
 from bench.state import person
 from messages.envelope import JSON
@@ -90,6 +90,7 @@ async def _running(
         if server:
             where = await stack.enter_async_context(own_database(server, f"{stage.folder.name}-{stage.stores}"))
         version = {"PYTHONPATH": code, "PYTHONSAFEPATH": "1", "PMP_REPORT_KEYS": _KEYS}
+        version["PMP_PUBLISHERS"] = json.dumps({user(stage.amqp_url): ["*"]})  # older versions have no imports
         load = ("drugs", "load", drugs / "product.txt", drugs / "package.txt")
         declare = ("topology", "declare", "--journal") if journal else ("topology", "declare")
         version |= {"PMP_SEALING_KEYS": _KEYS} if journal else {}
