@@ -34,9 +34,10 @@ _TARGET = "target 100"
 _SERIES = "WITH RECURSIVE series (i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM series WHERE i < {last}) "
 _TABLES = {
     "inbox": (1.0, "INSERT INTO inbox (sender, message_id, kind, digest, body_bytes, state, traceparent, received_at, "
-    "settled_at) {series} SELECT 'portal-' || (i / 2000000), 'm' || (1000000000 + i), 'ticket.opened', "
-    "'0123456789abcdef0123456789abcdef', 900, CASE WHEN i % 200 = 0 THEN 'refused' ELSE 'done' END, '', '{at}', '{at}' "
-    "FROM series"),
+    "settled_at) {series} SELECT CASE WHEN i < 9 THEN 'rare' WHEN i % 3 = 0 THEN 'pharmacy-' || (i % 997) ELSE 'portal' END, "
+    "'m' || (1000000000 + i), CASE WHEN i < 5 THEN 'review.recorded' WHEN i % 2 = 0 THEN 'dispensation.file_submitted' "
+    "ELSE 'ticket.opened' END, '0123456789abcdef0123456789abcdef', 900, CASE WHEN i % 200 = 0 THEN 'refused' ELSE 'done' END, "
+    "'', substr('{at}', 1, 20) || substr(CAST(1000000 + i % 500000 AS TEXT), 2) || 'Z', '{at}' FROM series"),
     "outbox": (0.3, "INSERT INTO outbox (channel, name, destination, key, facts, seq, state, attempts, created_at, due_at, "
     "settled_at) {series} SELECT 'mail', 'ticket.opened', 'person' || (i % 50000) || '@example.org', "
     "'k' || (1000000000 + i), '{{}}', i, 'sent', 1, '{at}', '{at}', '{at}' FROM series"),
@@ -45,6 +46,17 @@ _TABLES = {
     "FROM series"),
 }  # fmt: skip
 """For each large table its share of the rows, and the statement that fills it."""
+_SEARCHES = (
+    "state=done",
+    "state=discarded",
+    "kind=review.recorded&state=done",
+    "sender=rare",
+    "sender=portal&before=1000",
+    "kind=ticket.opened&sender=portal&state=refused",
+    "since={month_ago}",
+    "until={month_ago}",
+)
+"""Filters that match nearly all, nothing, or only the oldest messages, among 1,000 senders."""
 
 
 async def console(stage: Stage, size: Size) -> list[Row]:
@@ -86,7 +98,9 @@ async def measured(where: str) -> list[Row]:
         ((cause, seq),) = await rows(store, "SELECT cause, seq FROM dead_letters WHERE no = 7")
         known = {"{name}": "failures", "{cause}": str(cause), "{seq:int}": str(seq)}
         found = []
-        for path in [path for method, path, _, _ in ROUTES if method == "GET"]:
+        known["{month_ago}"] = f"{datetime.now(UTC) - timedelta(days=30):%Y-%m-%d}"
+        pages = [path for method, path, _, _ in ROUTES if method == "GET"]
+        for path in [*pages, *(f"/messages?{filters}" for filters in _SEARCHES)]:
             address = path
             for name, value in known.items():
                 address = address.replace(name, value)

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from messages.envelope import Envelope
 from store.contract import Row, Transaction, as_moment, as_text
 from store.fields import read, values_of
+from store.operations import attempt_log
 
 CHECK_AGAIN = timedelta(minutes=5)
 """Messages that wait behind another one are checked after this time, even if nothing made them due."""
@@ -91,6 +92,8 @@ async def lease(tx: Transaction, *, now: datetime, leased_until: datetime, most:
     """Reserve the messages that are due for this process. If it dies, they are free again at ``leased_until``."""
     await tx.run("deferred.postpone", now=as_text(now), later=as_text(now + CHECK_AGAIN))
     rows = await tx.rows("deferred.lease", now=as_text(now), leased_until=as_text(leased_until), most=most)
+    for row in rows:
+        await attempt_log.begin(tx, (row["sender"], row["message_id"]), now)
     return [
         read(
             Deferred,

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Row, Transaction, as_moment
+from store.operations.message_attempts import PastAttempt, attempts_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +24,7 @@ class Event:
 class MessageHistory:
     """The history of one message.
 
-    ``lost_attempts`` are attempts that ended with their process. Their time is unknown. A wait that is over is not stored.
+    ``lost_attempts`` counts the deliveries that have no outcome yet. ``attempts`` lists each attempt, also the lost ones.
     """
 
     seq: int
@@ -33,6 +34,7 @@ class MessageHistory:
     state: str
     lost_attempts: int
     events: tuple[Event, ...]
+    attempts: tuple[PastAttempt, ...] = ()
 
 
 async def trace(tx: Transaction, reference: str, *, most: int = 20) -> tuple[MessageHistory, ...]:
@@ -91,6 +93,7 @@ async def story(tx: Transaction, message: Row) -> MessageHistory:
         state=message["state"],
         lost_attempts=0 if lost is None else int(lost["count"]),
         events=tuple(sorted(events, key=lambda event: event.at)),
+        attempts=await attempts_of(tx, message, last_cause=_reason(message["answer"])),
     )
 
 

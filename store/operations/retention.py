@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Transaction, as_text
+from store.operations import attempt_log
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +38,7 @@ async def forget_messages(tx: Transaction, before: datetime, *, page: int) -> in
         if r["state"] == "done"
     ]
     await tx.insert_all("retention.keep_origin", kept)
+    await attempt_log.forget(tx, [(row["sender"], row["message_id"]) for row in gone])
     tally = Counter((row["received_at"][:10], row["kind"], row["state"]) for row in gone)
     for (day, kind, state), number in sorted(tally.items()):
         await tx.run("retention.tally", day=day, kind=kind, state=state, number=number)

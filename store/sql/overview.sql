@@ -57,7 +57,7 @@ SELECT seq, sender, message_id, kind, body_bytes, 'done', NULL, received_at, set
 
 -- name: newest
 -- The newest messages before a number.
-SELECT seq, sender, kind, state, received_at FROM inbox WHERE seq < :before ORDER BY seq DESC LIMIT :most
+SELECT seq, sender, message_id, kind, state, received_at FROM inbox WHERE seq < :before ORDER BY seq DESC LIMIT :most
 
 -- name: messages_about
 -- The newest messages about a record, messages that wait for it, and the submission with this transaction number or file name.

@@ -27,6 +27,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "kinds": ("kinds:app", "List the kinds of messages. Show how to send one."),
         "status": ("status:status", "Show whether everything runs, and what needs a person."),
         "health": ("health:health", "Say in one line whether something needs a person, for Nagios."),
+        "messages": ("messages:messages", "Find messages by kind, sender, state and time."),
         "trace": ("status:trace", "Show what happened to a message, ticket, registration or file."),
         "reconcile": ("status:reconcile", "Check that no message is lost or handled twice."),
         "prove": ("proof:prove", "Prove that every message is in one place and the audit trail is intact."),

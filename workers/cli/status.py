@@ -15,6 +15,7 @@ from messages.errors import BrokerAway, Misconfigured, PmpError
 from store.contract import Transaction
 from store.operations import message_history, overview
 from store.operations.flow import totals
+from store.operations.message_attempts import WORDS, PastAttempt
 from store.operations.overview import Cause, Reconciliation, Status, Stock
 from store.reviews import projection_progress
 from workers.broker import queue_depths
@@ -176,7 +177,7 @@ async def trace(
     *,
     json: AsJson = False,
 ) -> int:
-    """Show what happened to a message, in order.
+    """Show what happened to a message, in order, and each of its attempts.
 
     Exit code 1: nothing was found.
     """
@@ -195,9 +196,18 @@ async def trace(
         say_folded(f"{story.kind} from {story.sender}: {state} ({story.message_id})")
         for event in story.events:
             say_folded(f"{event.at:%Y-%m-%d %H:%M:%S} UTC  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)
+        say("  Attempts:")
+        for attempt in story.attempts:
+            say_folded(_attempt_line(attempt), indent="  ", rest=" " * 6)
         if story.lost_attempts:
             say(f"  The process ended during {counted(story.lost_attempts, 'attempt')}.")
     return GOOD
+
+
+def _attempt_line(attempt: PastAttempt) -> str:
+    at = "" if attempt.at is None else f"{attempt.at:%Y-%m-%d %H:%M:%S} UTC  "
+    number = "" if attempt.number is None else f"{attempt.number}. "
+    return f"{at}{number}{WORDS[attempt.outcome]}: {attempt.cause}"
 
 
 async def reconcile(*, json: AsJson = False) -> int:

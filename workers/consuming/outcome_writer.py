@@ -23,7 +23,7 @@ from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason
 from store.messaging.inbox import InboxOutcome, KnownMessage
 from store.messaging.outbox import OutgoingMessage
-from store.operations import audit
+from store.operations import attempt_log, audit
 from store.operations.audit import Change
 from store.operations.recording import Counting, Recording, email_changes
 from workers.consuming import answers
@@ -174,6 +174,8 @@ class OutcomeWriter:
     async def _write(
         self, seq: int, one: PreparedMessage, outcome: Outcome | Wait | Dead, changes: Sequence[Change] = ()
     ) -> None:
+        if (self.attempt.is_counted or self.attempt.deferred is not None) and _ends_attempt(outcome):
+            await attempt_log.end(self.tx, one.envelope.key)
         match outcome:
             case Done():
                 self.summary.outcomes.append((one.envelope.kind, "done"))
@@ -207,6 +209,15 @@ class OutcomeWriter:
             due_at=wait.due_at, gives_up_at=wait.gives_up_at, waits_for=wait.waits_for, is_ordered=wait.is_ordered,
             place=wait.place,
         )  # fmt: skip
+        await attempt_log.add(
+            self.tx,
+            envelope.key,
+            "failed" if wait.is_retry else "waiting",
+            self.now,
+            code=wait.code,
+            text=wait.text,
+            place=wait.place,
+        )
         if not self.attempt.is_sender_informed:
             self._send_interim_answer(seq, envelope, wait)
 
@@ -265,6 +276,11 @@ class OutcomeWriter:
         await inbox.answer_all(self.tx, answers_of_done)
         outcomes, self._outcomes = self._outcomes, []
         await inbox.settle_all(self.tx, outcomes, self.now)
+
+
+def _ends_attempt(outcome: Outcome | Wait | Dead) -> bool:
+    """Return whether this is what came of a running attempt. ``Defer`` is decided first, and the broker gives up between two."""
+    return outcome.origin == "process" if isinstance(outcome, Dead) else not isinstance(outcome, Defer)
 
 
 def needs_correction(envelope: Envelope, reason: Reason, programme: Programme) -> bool:

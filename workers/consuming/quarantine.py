@@ -5,15 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from itertools import groupby
 
 from messages.envelope import Envelope
 from messages.errors import StoreTooSlow
+from store.contract import Transaction
 from store.messaging import inbox
 from store.messaging.inbox import Key
+from store.operations import attempt_log
 from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
 from workers.consuming.processor import Processor
 from workers.consuming.time_outs import process_or_fail
+from workers.consuming.unrecorded import is_unrecorded
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,5 +79,15 @@ class Quarantine:
         if envelope.key not in self._numbers:
             self._numbers[envelope.key] = 1 + await store.read(lambda tx: inbox.attempts(tx, envelope))
         number = self._numbers[envelope.key]
-        await store.write(lambda tx: inbox.set_attempts(tx, envelope, number))
+        now = self.processor.clock()
+        await store.write(lambda tx: _begin(tx, envelope, number, now))
         return number
+
+
+async def _begin(tx: Transaction, envelope: Envelope, number: int, now: datetime) -> None:
+    """Store that an attempt begins. Repeating this after a commit that may have failed adds nothing."""
+    if await inbox.attempts(tx, envelope) < number and not is_unrecorded(envelope.kind):
+        if number == 1:
+            await attempt_log.add(tx, envelope.key, "redelivered", now)
+        await attempt_log.begin(tx, envelope.key, now)
+    await inbox.set_attempts(tx, envelope, number)

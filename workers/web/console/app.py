@@ -14,7 +14,19 @@ from starlette.staticfiles import StaticFiles
 
 from messages.errors import PmpError
 from workers.settings.web import Right
-from workers.web.console import actions, broker, failures, messages, now, outgoing, pauses, reporting, schedule, shown
+from workers.web.console import (
+    actions,
+    broker,
+    failures,
+    messages,
+    now,
+    outgoing,
+    pauses,
+    reporting,
+    schedule,
+    search,
+    shown,
+)
 from workers.web.console.guard import Guard
 from workers.web.console.visit import Handler, Site, guarded, signed_in, signed_out
 
@@ -25,6 +37,7 @@ ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("GET", "/failures/{cause}", "look", failures.cause_page),
     ("POST", "/failures/{cause}", "act", failures.decide),
     ("GET", "/messages", "look", messages.messages_page),
+    ("POST", "/messages", "look", search.submit),
     ("GET", "/messages/{seq:int}", "look", messages.message_page),
     ("POST", "/messages/{seq:int}", "act", messages.decide),
     ("POST", "/messages/{seq:int}/reveal", "reveal", messages.reveal),

@@ -7,9 +7,10 @@ from typing import Final
 
 from starlette.responses import Response
 
-from store.contract import Row, as_moment
+from store.contract import Row
 from store.messaging import dead_letters
 from store.operations import message_history
+from store.operations.message_attempts import WORDS, PastAttempt
 from workers.operator_actions import (
     DISCARD,
     REPLAY,
@@ -17,67 +18,41 @@ from workers.operator_actions import (
     read_dead_letter,
     spaced,
 )  # fmt: skip
-from workers.web.console import shown
+from workers.web.console import search, shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit
 
-_LISTED_MAX: Final = 50
+_FOUND_MAX: Final = 20
 REVEALED_SECONDS: Final = 120
-_STATES: Mapping[str, tuple[str, str]] = {
-    "done": ("good", "● Done"),
-    "refused": ("look", "▲ Refused by a rule"),
-    "waiting": ("look", "▲ Waiting"),
-    "dead": ("act", "■ Failed"),
-    "discarded": ("look", "▲ Discarded"),
-}
 _WORDS = {"dead": "failed", "deferred": "waits"}
 """Words of pages for events whose names never change."""
+_LOOKS = {"done": "good", "failed": "act", "lost": "act", "given_up": "act", "replayed": "", "not_recorded": ""}
 
 
 def state_of(row: Row) -> Mapping[str, Shown]:
     """Return the state of a message as a colour with a shape and a word."""
-    look, word = _STATES[row["state"]]
-    return {"look": Shown(look), "word": Shown(word)}
+    return shown.state(row["state"])
 
 
 async def messages_page(visit: Visit) -> Response:
-    """List the newest messages."""
-    text = visit.request.query_params.get("before", "")
-    before = int(text) if text.isascii() and text.isdigit() and len(text) < 19 else 1 << 62
-    rows = await visit.site.store.read(lambda tx: message_history.newest(tx, before=before, most=_LISTED_MAX))
-    return await visit.page(
-        "messages", "Messages", rows=[_listed(visit, row) for row in rows],
-        older=rows[-1]["seq"] if len(rows) == _LISTED_MAX else 0,
-    )  # fmt: skip
-
-
-def _listed(visit: Visit, row: Row) -> Mapping[str, object]:
-    return {
-        "seq": row["seq"],
-        "kind": shown.kind(row["kind"]),
-        "sender": Shown(row["sender"]),
-        "received": visit.ago(as_moment(row["received_at"])),
-        "state": state_of(row),
-    }
+    """List the newest messages, or those that the filters select."""
+    return await search.list_page(visit)
 
 
 async def find(visit: Visit) -> Response:
     """Go to the message with an id, or list the messages about a ticket, an account or a file."""
     reference = visit.field("reference")
-    found = await visit.site.store.read(lambda tx: message_history.trace(tx, reference)) if reference else ()
+    found = (
+        await visit.site.store.read(lambda tx: message_history.trace(tx, reference, most=_FOUND_MAX))
+        if reference
+        else ()
+    )
     if not found:
         return visit.refuse("/messages", "Nothing with this id, number or file name has been received.")
     if len(found) == 1:
         return visit.go(f"/messages/{found[0].seq}", "Found one message.")
-    rows = []
-    for one in found:
-        look, word = _STATES[one.state]
-        received = visit.ago(one.events[0].at)
-        rows.append(
-            {"seq": one.seq, "kind": shown.kind(one.kind), "sender": Shown(one.sender), "received": received,
-             "state": {"look": Shown(look), "word": Shown(word)}}
-        )  # fmt: skip
-    return await visit.page("messages", f"{len(found)} messages found", rows=rows, older=0)
+    rows = [search.shown_row(visit, one.seq, one.kind, one.sender, one.state, one.events[0].at) for one in found]
+    return await visit.page("messages", f"{len(found)} messages found", rows=rows, is_full=len(found) == _FOUND_MAX)
 
 
 async def message_page(visit: Visit, body: Shown | None = None) -> Response:
@@ -98,13 +73,25 @@ async def message_page(visit: Visit, body: Shown | None = None) -> Response:
         fields=[{"name": shown.words(name), "shape": shown.words(shape)} for name, shape in fields.items()],
         events=[
             {
-                "at": visit.at(event.at),
+                "at": shown.exactly(event.at, visit.site.programme.policy.zone),
                 "what": Shown(_WORDS.get(event.what, event.what)),
                 "text": shown.words(event.text.replace(row["kind"], known) if event.what == "received" else event.text),
             }
             for event in story.events
         ],
+        attempts=[_attempt(visit, one) for one in story.attempts],
     )  # fmt: skip
+
+
+def _attempt(visit: Visit, attempt: PastAttempt) -> Mapping[str, object]:
+    zone = visit.site.programme.policy.zone
+    return {
+        "at": Shown("Unknown") if attempt.at is None else shown.exactly(attempt.at, zone),
+        "number": attempt.number,
+        "look": Shown(_LOOKS.get(attempt.outcome, "look")),
+        "word": Shown(WORDS[attempt.outcome]),
+        "cause": shown.words(attempt.cause),
+    }
 
 
 async def decide(visit: Visit) -> Response:

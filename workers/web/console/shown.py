@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from datetime import datetime, timedelta, tzinfo
 
 from markupsafe import Markup
@@ -13,6 +14,13 @@ from store.operations.overview import COUNTED_MAX
 
 _ADDRESS = re.compile(r"([A-Za-z0-9!#$%&'*+/=?^_`{|}~.-]+)@([A-Za-z0-9.-]+)")
 _ID = re.compile(r"[A-Za-z0-9_.:#-]{1,255}")
+_STATES: Mapping[str, tuple[str, str]] = {
+    "done": ("good", "● Done"),
+    "refused": ("look", "▲ Refused by a rule"),
+    "waiting": ("look", "▲ Waiting"),
+    "dead": ("act", "■ Failed"),
+    "discarded": ("look", "▲ Discarded"),
+}
 
 
 class Shown(str):
@@ -52,6 +60,12 @@ def kind(name: str) -> Shown:
     return Shown(shown_kind(name))
 
 
+def state(name: str) -> Mapping[str, Shown]:
+    """Return the state of a message as a color with a shape and a word."""
+    look, word = _STATES[name]
+    return {"look": Shown(look), "word": Shown(word)}
+
+
 def identifier(text: str) -> Shown:
     """Return the id that a sender gave to a message, if it looks like an id."""
     return Shown(text if _ID.fullmatch(text) else f"({len(text)} characters, not shown)")
@@ -89,3 +103,8 @@ def clock(moment: datetime, now: datetime, zone: tzinfo) -> Shown:
         return Shown(f"{here:%H:%M %Z}")
     is_near = abs((today - here.date()).days) < 6
     return Shown(f"{here:%a %H:%M %Z}" if is_near else f"{here:%-d %b %H:%M %Z}")
+
+
+def exactly(moment: datetime, zone: tzinfo) -> Shown:
+    """Return the local time to the second: ``2026-12-14 02:41:07 EST``."""
+    return Shown(f"{moment.astimezone(zone):%Y-%m-%d %H:%M:%S %Z}")

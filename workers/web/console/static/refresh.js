@@ -13,7 +13,7 @@ async function refresh() {
   let page;
   try {
     const answer = await fetch(location.href, { headers: { "X-Refresh": "1" } });
-    if (!answer.ok) throw new Error(answer.status);
+    if (!answer.ok && answer.status !== 400) throw new Error(answer.status);
     page = new DOMParser().parseFromString(await answer.text(), "text/html");
   } catch {
     updates.textContent = "No answer since then. This is the last state.";

@@ -1,0 +1,52 @@
+"""Record the attempts of a message that left it unfinished. Its last outcome is in the inbox, and its failures are dead letters.
+
+An attempt that runs alone is noted before it begins, and its outcome deletes the note. So a note that stays is an attempt that
+was lost with its process.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Literal
+
+from store.contract import Transaction, as_text
+
+Key = tuple[str, str]
+"""Sender and message id."""
+Noted = Literal["begun", "redelivered", "failed", "waiting"]
+
+
+async def add(
+    tx: Transaction, key: Key, outcome: Noted, now: datetime, *, code: str = "", text: str = "", place: str = ""
+) -> None:
+    """Note one attempt. ``text`` is a sentence without values, and ``place`` is the line of our code that failed."""
+    sender, message_id = key
+    await tx.run(
+        "attempt_log.add",
+        sender=sender,
+        message_id=message_id,
+        noted_at=as_text(now),
+        outcome=outcome,
+        code=code,
+        text=text,
+        place=place,
+    )
+
+
+async def begin(tx: Transaction, key: Key, now: datetime) -> None:
+    """Note that an attempt begins. Commit this before the attempt."""
+    await add(tx, key, "begun", now)
+
+
+async def end(tx: Transaction, key: Key) -> None:
+    """Delete the note of the running attempt, because this transaction stores its outcome."""
+    sender, message_id = key
+    await tx.run("attempt_log.end", sender=sender, message_id=message_id)
+
+
+async def forget(tx: Transaction, keys: Sequence[Key]) -> None:
+    """Delete the attempts of messages that leave the inbox."""
+    if keys:
+        await tx.run("attempt_log.forget", keys=json.dumps(keys))

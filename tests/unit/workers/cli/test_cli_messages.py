@@ -1,0 +1,23 @@
+"""`pmp messages` has the console's filters, and `pmp trace` its attempts."""
+
+from __future__ import annotations
+
+import json
+
+
+def test_messages_are_found_page_by_page(store, pmp):
+    first = json.loads(pmp("messages", "--sender", "portal", "--most", "3", "--json")[1])
+    second = json.loads(pmp("messages", "--sender", "portal", "--before", str(first["next_before"]), "--json")[1])
+    found = [one["message_id"] for one in first["messages"] + second["messages"]]
+    assert (found, second["next_before"]) == (["dropped", "broken", "later", "no", "good"], None)
+    code, out, _ = pmp("messages", "--state", "failed")
+    assert (code, "broken" in out, "good" in out, " UTC" in out) == (0, True, False, True)
+
+
+def test_a_wrong_filter_is_wrong_use(store, pmp):
+    code, _, error = pmp("messages", "--since", "yesterday")
+    assert (code, "--since" in error) == (2, True)
+
+
+def test_trace_shows_the_attempts(store, pmp):
+    assert "UTC  1. Refused: The address is taken." in pmp("trace", "no")[1]
