@@ -21,6 +21,7 @@ from store.messaging import dead_letters, outbox
 from store.messaging.dead_letters import Filter
 from store.messaging.deferred import envelope_of
 from store.operations.audit import Operator, record_act
+from store.precedence import bulk_work
 from store.reviews import alerts
 
 if TYPE_CHECKING:  # most commands need no sweeps
@@ -28,6 +29,7 @@ if TYPE_CHECKING:  # most commands need no sweeps
     from workers.scheduling.scheduler import Scheduler
 
 _PAGE = 200
+_ACTS_MAX = 20  # in one transaction, which then takes some milliseconds
 
 Extra = Callable[[int], Mapping[str, datetime]]
 """Return more arguments for the action on the first, second, … row."""
@@ -67,17 +69,23 @@ class Action:
             rows = [(no, await self.read(tx, no)) for no in numbers]
             return [no for no, row in rows if row is not None and row["state"] in self.states]
 
-        return await store.read(unit)
+        with bulk_work(reads_long=True):
+            return await store.read(unit)
 
     async def perform(
         self, store: Store, numbers: Sequence[int], decision: Decision, extra: Extra = lambda _: {}
     ) -> AsyncIterator[tuple[int, bool]]:
-        """Act on each row in its own transaction, so that workers can write in between. Yield whether it was possible."""
-        for place, no in enumerate(numbers):
-            unit = partial(
-                self.write, no=no, operator=decision.operator, why=decision.why, now=decision.now(), **extra(place)
-            )
-            yield no, await store.write(unit)
+        """Act on the rows in short transactions, so that workers can write in between. Yield whether it was possible."""
+
+        async def unit(tx: Transaction, places: range) -> list[tuple[int, bool]]:
+            act = partial(self.write, tx, operator=decision.operator, why=decision.why, now=decision.now())
+            return [(numbers[place], await act(no=numbers[place], **extra(place))) for place in places]
+
+        for first in range(0, len(numbers), _ACTS_MAX):
+            with bulk_work():
+                results = await store.write(partial(unit, places=range(len(numbers))[first : first + _ACTS_MAX]))
+            for result in results:
+                yield result
 
 
 REPLAY = Action("replay", frozenset({"open"}), frozenset(), dead_letters.get, dead_letters.replay)
@@ -107,13 +115,24 @@ async def matching_dead_letters(store: Store, which: Filter) -> list[Row]:
             found += page
         return found
 
-    return await store.read(unit)
+    with bulk_work(reads_long=True):
+        return await store.read(unit)
 
 
 async def matching_outgoing(store: Store, action: Action, *, channel: str, name: str, state: str) -> list[int]:
     """Return the numbers of all outgoing messages that match and on which the action is possible, oldest first."""
     states = {state} if state else action.states - action.only_if_named
-    return await store.read(lambda tx: outbox.matching(tx, states, channel=channel, name=name))
+    with bulk_work(reads_long=True):
+        return await store.read(lambda tx: outbox.matching(tx, states, channel=channel, name=name))
+
+
+async def hurry_mails(store: Store, decision: Decision) -> int:
+    """Make all e-mails due now that wait for their next attempt, in short transactions. Return how many."""
+    hurry = partial(outbox.hurry_these, operator=decision.operator, why=decision.why, now=decision.now())
+    with bulk_work(reads_long=True):
+        numbers = await store.read(lambda tx: outbox.awaiting_attempt(tx, decision.now()))
+        pages = (numbers[first : first + _PAGE] for first in range(0, len(numbers), _PAGE))
+        return sum([await store.write(partial(hurry, numbers=page)) for page in pages])
 
 
 async def read_dead_letter(store: Store, no: int, reveal: Decision | None = None) -> Row | None:

@@ -235,6 +235,19 @@ async def hurry(tx: Transaction, *, operator: Operator, why: str, now: datetime)
     return number
 
 
+async def awaiting_attempt(tx: Transaction, now: datetime) -> list[int]:
+    """Return the numbers of the e-mails that wait for their next attempt."""
+    return [row["no"] for row in await tx.rows("outbox.awaiting_attempt", now=as_text(now))]
+
+
+async def hurry_these(tx: Transaction, numbers: Sequence[int], *, operator: Operator, why: str, now: datetime) -> int:
+    """Make these e-mails due now, if they still wait for their next attempt. Return how many."""
+    number = sum([await tx.run("outbox.hurry_one", no=no, now=as_text(now)) for no in numbers])
+    if number:
+        await record_act(tx, "outbox hurried", f"e-mails: {number}", operator=operator, why=why, now=now)
+    return number
+
+
 async def unknown(tx: Transaction, *, most: int) -> Sequence[Row]:
     """Return e-mails of which nobody knows whether they were sent."""
     return await tx.rows("outbox.unknown", most=most)

@@ -58,6 +58,12 @@ SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :no
 UPDATE outbox SET state = 'due', attempts = :attempts, due_at = :due_at, reply = :reply, settled_at = NULL
 WHERE no = :no AND state IN ('due', 'refused') AND attempts = :attempts + 1
 
+-- name: awaiting_attempt
+SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at > :now AND reply NOT LIKE 'delayed:%' ORDER BY due_at
+
+-- name: hurry_one
+UPDATE outbox SET due_at = :now WHERE no = :no AND state = 'due' AND due_at > :now AND reply NOT LIKE 'delayed:%'
+
 -- name: hurry
 -- E-mails that wait for their next attempt are due now. Those that are planned for later have no reply.
 UPDATE outbox SET due_at = :now WHERE channel = 'mail' AND state = 'due' AND due_at > :now AND reply IS NOT NULL

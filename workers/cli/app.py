@@ -306,7 +306,8 @@ async def act(
                         f"{len(changed)} of {len(chosen)} were {done} before this error. Repeat the command for the rest."
                     )
                     raise
-    missed = [no for no in chosen if no not in set(changed)]
+    were_changed = set(changed)
+    missed = [no for no in chosen if no not in were_changed]
     if json:
         print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, missed_field: missed})
     else:

@@ -14,7 +14,7 @@ from store.operations.message_history import addressee
 from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, decision, existing_store, site_settings
 from workers.cli.output import age, print_json, print_list, say
 from workers.factory import now
-from workers.operator_actions import NEVER_SEND, SEND_AGAIN, Action, matching_outgoing
+from workers.operator_actions import NEVER_SEND, SEND_AGAIN, Action, hurry_mails, matching_outgoing
 
 app = App(name="outbox", help="List e-mails, events and answers that were not sent. Send them again or discard them.")
 
@@ -132,9 +132,7 @@ async def retry(*, why: Why, json: AsJson = False) -> None:
     settings = site_settings()
     decided = decision(settings, why)
     async with existing_store(settings) as store:
-        number = await store.write(
-            lambda tx: outbox.hurry(tx, operator=decided.operator, why=decided.why, now=decided.now())
-        )
+        number = await hurry_mails(store, decided)
     if json:
         print_json({"due_now": number})
     else:
