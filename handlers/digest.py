@@ -5,14 +5,16 @@ The sweep that sends the e-mail is in ``handlers/operations/sweeps.py``.
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from datetime import date, datetime, timedelta
 from functools import cache
 from typing import TypeVar
 
 from handlers.context import Context
 from handlers.registry import feature_modules
+from store.operations import digest_sections
 
 ROWS_MAX = 50
 """The number of rows of a section that the e-mail shows. It only counts the others."""
@@ -61,6 +63,7 @@ class DigestContext(Context):
 
 
 Find = Callable[[DigestContext], Awaitable[Rows]]
+IsSlow = Callable[[DigestContext], Awaitable[bool]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +82,8 @@ class Section:
     """Whether the list ``today`` has the section too."""
     about: str = ""
     """What the id at the start of each row names, if the section has no page that says so."""
+    is_slow: IsSlow | None = None
+    """Return whether the rows take too long for a page. The list ``today`` then shows those of the last e-mail."""
 
 
 _registered: list[Section] = []
@@ -93,11 +98,12 @@ def digest_section(
     needs_you: bool = True,
     is_listed: bool = True,
     about: str = "",
+    is_slow: IsSlow | None = None,
 ) -> Callable[[Find], Find]:
     """Add a section to the digest. The function finds its rows. Sections are sorted by place."""
 
     def register(find: Find) -> Find:
-        _registered.append(Section(place, title, to_do, find, page, needs_you, is_listed, about))
+        _registered.append(Section(place, title, to_do, find, page, needs_you, is_listed, about, is_slow))
         return find
 
     return register
@@ -108,6 +114,20 @@ def sections() -> tuple[Section, ...]:
     """Return all sections, the most urgent first."""
     list(feature_modules("digest"))
     return tuple(sorted(_registered, key=lambda section: section.place))
+
+
+async def keep_rows(context: Context, section: Section, found: Rows) -> None:
+    """Store what a section has found today."""
+    await digest_sections.keep(context.tx, section.place, context.today, json.dumps(astuple(found)))
+
+
+async def kept_rows(context: Context, section: Section) -> tuple[date, Rows] | None:
+    """Return the day of the last digest and what a section found then, or None."""
+    kept = await digest_sections.kept(context.tx, section.place)
+    if kept is None:
+        return None
+    rows, number, left_out = json.loads(kept[1])
+    return kept[0], Rows(tuple(rows), number, left_out)
 
 
 def first_rows(rows: Sequence[str], number: int | None = None) -> Rows:

@@ -1,8 +1,12 @@
 """Scheduled functions of the rules. Each gets the time in its context, and never asks for it.
 
-* ``@daily("06:00")`` runs a function once a day in one transaction. It sends e-mails and events.
+* ``@daily("06:00")`` runs a function once a day. It sends e-mails and events.
 * ``@every(minutes=5)`` does the same every few minutes. The function finds everything that is due, so a missed run loses nothing.
 * ``ChoreSweep`` deletes old rows once a day, in many short transactions.
+
+A function only reads ``context.tx``, outside any write transaction, and gives its writes to ``change``. The scheduler writes
+them and the e-mails in short steps. After a crash, or on a second machine, the function runs again from its start. So the
+occasion of an e-mail must not depend on the run, and a change must check that it is still due.
 
 Before the first day of duty, only sweeps with ``is_for_staff`` send e-mails. The others do their work in silence.
 
@@ -12,7 +16,7 @@ The name of the function is the name of the sweep. Its docstring appears in ``do
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, time, timedelta
 from functools import cache
 from types import MappingProxyType
@@ -22,10 +26,28 @@ from handlers.registry import feature_modules
 from store.messaging.outbox import OutgoingMessage
 
 Notices = Callable[[Context], AsyncIterator[None]]
-"""Sends e-mails and events, and may change rows. At each ``yield``, what was sent so far is written to the outbox."""
+"""Sends e-mails and events, and asks for changes. At each ``yield``, the scheduler may write what has gathered."""
+
+Change = Callable[[Context], Awaitable[object]]
+"""Writes a few rows, and sends what depends on them. It must not read more rows when the store grows."""
 
 Chore = Callable[[Context], Awaitable[int]]
 """Deletes some rows and returns their number. It is called until that is 0."""
+
+
+@dataclass(slots=True, kw_only=True)
+class ReadingContext(Context):
+    """The context of a sweep that the scheduler runs. Its changes wait for a write transaction."""
+
+    changes: list[Change] = field(default_factory=list)
+
+
+async def change(context: Context, write: Change) -> None:
+    """Make a change in one of the sweep's next steps, or at once if the context is in a write transaction."""
+    if isinstance(context, ReadingContext):
+        context.changes.append(write)
+    else:
+        await write(context)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +58,8 @@ class Sweep:
     at: time
     notices: Notices
     is_for_staff: bool = False
+    catches_up: bool = False
+    """Whether it also sends the notices of missed days. A run that was cut off is no missed day, so it is finished first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +88,9 @@ class ChoreSweep:
 AnySweep = Sweep | IntervalSweep | ChoreSweep
 
 
-def daily(at: str, *, is_for_staff: bool = False) -> Callable[[Notices], Sweep]:
+def daily(at: str, *, is_for_staff: bool = False, catches_up: bool = False) -> Callable[[Notices], Sweep]:
     """Run the function once a day at this time, in the programme's time zone."""
-    return lambda notices: Sweep(notices.__name__, time.fromisoformat(at), notices, is_for_staff)
+    return lambda notices: Sweep(notices.__name__, time.fromisoformat(at), notices, is_for_staff, catches_up)
 
 
 def every(*, minutes: int, is_for_staff: bool = False) -> Callable[[Notices], IntervalSweep]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from handlers import one_time_codes
 from handlers.accounts.access import ACCOUNT_UNKNOWN
@@ -19,6 +20,7 @@ from handlers.one_time_codes import RECOVERY_CODES, recovery_hash, without_separ
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from handlers.secrets import SealBroken, Vault
+from handlers.sweeps import change
 from messages.account import AccountFactorAdded, AccountFactorRemoved
 from store.accounts import accounts, factors, logins, sessions
 from store.accounts.accounts import Account
@@ -144,5 +146,9 @@ async def encrypt_to_newest_key(context: Context) -> AsyncIterator[None]:
                     seed = vault.sealing_key.encrypt(vault.decrypt(factor.seed))
                 except SealBroken:  # it keeps its key, so `pmp keys list` still shows it
                     continue
-                await factors.set_seed(context.tx, replace(factor, seed=seed), was=factor.seed)
+                await change(context, partial(_set_seed, factor=factor, seed=seed))
             yield
+
+
+async def _set_seed(context: Context, factor: Factor, seed: str) -> None:
+    await factors.set_seed(context.tx, replace(factor, seed=seed), was=factor.seed)

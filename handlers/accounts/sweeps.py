@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from datetime import date, time, timedelta
+from functools import partial
 
 from handlers.accounts.factors import encrypt_to_newest_key
 from handlers.accounts.passwords import warn_of_expiring_password
 from handlers.accounts.states import CREDENTIALS
 from handlers.accounts.suspensions import CLOCK, apply_credentials, end_suspension
 from handlers.context import Context
-from handlers.sweeps import ChoreSweep, daily
+from handlers.sweeps import ChoreSweep, change, daily
 from store.accounts import accounts, credentials, delegates, entry_links, logins, reset_links, sessions, suspensions
-from store.accounts.credentials import CredentialHolder
+from store.accounts.credentials import CredentialHolder, HeldCredential
 from store.accounts.delegates import Roster
 from store.operations import sweep_runs
 
@@ -20,16 +21,23 @@ from store.operations import sweep_runs
 @daily("00:05")
 async def suspensions_ended(context: Context) -> AsyncIterator[None]:
     """End temporary suspensions whose date has come (rule 20)."""
+    seen = set[str]()
     async for page in suspensions.expired(context.tx, context.today):
         for one in page:
-            account = await accounts.get_for_update(context.tx, one.account_id)
-            assert account is not None  # accounts are never deleted
-            reason = "Your suspension was temporary, and it has ended."
-            await end_suspension(context, account, one.cause, reason, actor=CLOCK)
+            if one.account_id not in seen:
+                seen.add(one.account_id)
+                await change(context, partial(_end_what_is_over, account_id=one.account_id))
         yield
 
 
-@daily("00:15")
+async def _end_what_is_over(context: Context, account_id: str) -> None:
+    account = await accounts.get_for_update(context.tx, account_id)
+    assert account is not None  # accounts are never deleted
+    for cause in await suspensions.expired_causes(context.tx, account_id, context.today):
+        await end_suspension(context, account, cause, "Your suspension was temporary, and it has ended.", actor=CLOCK)
+
+
+@daily("00:15", catches_up=True)
 async def credential_expiry(context: Context) -> AsyncIterator[None]:
     """Warn of credentials that expire soon. Suspend accounts whose credential has expired (rule 21)."""
     days = await sweep_runs.days_since_last_run(context.tx, "credential_expiry", context.today)
@@ -42,8 +50,17 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
             yield
     # This also finds credentials that expired during a downtime, or before the account was opened.
     async for lapsed in credentials.lapsed_without_suspension(context.tx, context.today):
-        await apply_credentials(context, lapsed)
+        for held in lapsed:
+            await change(context, partial(_suspend_unless_renewed, lapsed=held))
         yield
+
+
+async def _suspend_unless_renewed(context: Context, lapsed: HeldCredential) -> None:
+    await accounts.get_for_update(context.tx, lapsed.account_id)  # first, because a renewal takes this lock too
+    held = await credentials.of_account(context.tx, lapsed.account_id)
+    await apply_credentials(
+        context, [one for one in held if one.kind == lapsed.kind and one.lapses_on <= context.today]
+    )
 
 
 def _warn_of_expiry(context: Context, one: CredentialHolder, lapses_on: date) -> None:

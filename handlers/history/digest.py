@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
-from handlers.history.treating import Treating, untreated_patients
+from handlers.history.treating import Treating, has_many_looks, untreated_patients
 from handlers.names import name_words
 from messages.history import Criteria
 from store.accounts import accounts
@@ -43,28 +44,37 @@ async def duplicates_found(context: DigestContext) -> Rows:
     return first_rows([f"{new:,} new, {waiting:,} waiting"] if new else [], new)
 
 
-@digest_section(52, "Unusual use of patients' histories", "Ask these users why they looked.", page="admin_account")
+@digest_section(
+    52,
+    "Unusual use of patients' histories",
+    "Ask these users why they looked.",
+    page="admin_account",
+    is_slow=has_many_looks,
+)
 async def unusual_use(context: DigestContext) -> Rows:
     """Return each user with an unusual pattern since the last e-mail, and how often (rule 115)."""
-    from_at, to_at = context.since_last
-    found = await requests.between(context.tx, from_at, to_at)
-    patterns = Counter(_guessing(found))
+    patterns, misses = Counter[tuple[str, str]](), Counter[tuple[str, datetime]]()
     treating = Treating(context)
-    treated = await treating.among(look for one in found for look in one.looks)
     asked_by: dict[str, set[str]] = defaultdict(set)
-    for one in found:
-        account = await accounts.get(context.tx, one.requester_id)
-        if account is None or account.role == "Admin":
-            continue
-        is_treated = any(look in treated for look in one.looks)
-        if pattern := await _same_name(context, one, account, is_treated=is_treated):
-            patterns[one.requester_id, pattern] += 1
-        for patient_id in () if is_treated else one.patient_ids:
-            asked_by[patient_id].add(one.requester_id)
+    active: dict[str, Account | None] = {}
+    async for page in requests.pages_between(context.tx, *context.since_last):
+        misses.update(_misses(page))
+        treated = await treating.among(look for one in page for look in one.looks)
+        for one in page:
+            if one.requester_id not in active:
+                active[one.requester_id] = await accounts.get(context.tx, one.requester_id)
+            account = active[one.requester_id]
+            if account is None or account.role == "Admin":
+                continue
+            is_treated = any(look in treated for look in one.looks)
+            if pattern := await _same_name(context, one, account, is_treated=is_treated):
+                patterns[one.requester_id, pattern] += 1
+            for patient_id in () if is_treated else one.patient_ids:
+                asked_by[patient_id].add(one.requester_id)
+    patterns.update((user, "guessing") for (user, _), number in misses.items() if number >= _GUESSES_MAX)
     for users in asked_by.values():
         if len(users) >= _USERS_MAX:
             patterns.update((user, "many users for one person") for user in users)
-    active = {one.requester_id for one in found}
     for user, number in await untreated_patients(context, treating) if active else ():
         if user in active:
             patterns[user, "no treatment"] = number
@@ -86,14 +96,11 @@ async def _same_name(context: DigestContext, one: Request, account: Account, *, 
     return "" if is_treated else "same last name"
 
 
-def _guessing(found: Sequence[Request]) -> Iterator[tuple[str, str]]:
-    """Yield users who were shown a list or nothing very often within an hour."""
-    hours = Counter(
-        (one.requester_id, one.asked_at.replace(minute=0, second=0, microsecond=0))
-        for one in found
-        if one.state in ("choose", "no-data")
-    )
-    yield from ((user, "guessing") for (user, _), number in hours.items() if number >= _GUESSES_MAX)
+def _misses(found: Sequence[Request]) -> Iterator[tuple[str, datetime]]:
+    """Yield the user and the hour of each request that was answered with a list or with nothing."""
+    for one in found:
+        if one.state in ("choose", "no-data"):
+            yield one.requester_id, one.asked_at.replace(minute=0, second=0, microsecond=0)
 
 
 def _times(number: int) -> str:

@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from functools import partial
 
 from handlers.context import Context
-from handlers.sweeps import daily
+from handlers.sweeps import change, daily
 from store.history import requests
 
 
 @daily("00:15")
 async def history_expiry(context: Context) -> AsyncIterator[None]:
     """End approved requests of investigators that were not collected in time."""
-    await requests.expire(context.tx, today=context.today)
-    yield
+    async for page in requests.uncollected(context.tx, today=context.today):
+        for no in page:
+            await change(context, partial(_expire, no=no))
+        yield
+
+
+async def _expire(context: Context, no: int) -> None:
+    await requests.expire_one(context.tx, no, today=context.today)

@@ -21,6 +21,7 @@ from store.reviews.treatments import month_of
 _LOOKS_DAYS, _TREATED_DAYS = 30, 90
 _PATIENTS_MIN: Final = 20
 _TIMES_USUAL: Final = 3
+_QUICK_MAX: Final = 1000  # So many requests are compared in about a tenth of a second.
 
 
 @dataclass(slots=True)
@@ -54,6 +55,12 @@ class Treating:
             own = await reviews.numbers_of(self.context.tx, account_id)
             self._numbers[account_id] = frozenset([*own, *([pharmacy.dispenser] if pharmacy else [])])
         return self._numbers[account_id]
+
+
+async def has_many_looks(context: DigestContext) -> bool:
+    """Return whether there are too many requests to compare them while somebody waits."""
+    since = min(context.now - timedelta(days=_LOOKS_DAYS), context.since_last[0])
+    return await requests.count_since(context.tx, since, limit=_QUICK_MAX + 1) > _QUICK_MAX
 
 
 async def untreated_patients(context: DigestContext, treating: Treating) -> Sequence[tuple[str, int]]:

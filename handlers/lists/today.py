@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.digest import DigestContext, Section, sections
+from handlers.dates import day_text
+from handlers.digest import DigestContext, Rows, Section, kept_rows, sections
 from handlers.lists import owners
 from handlers.lists.reading import computed
 from messages.lists.today import TodayRow, TodaySection
@@ -29,13 +30,13 @@ async def today(context: AnyContext, _: Sequence[Row]) -> Sequence[TodaySection]
     last_on = await sweep_runs.last_before(tx, "administrators_digest", context.today)
     digest = DigestContext(tx=tx, programme=context.programme, now=context.now, last_on=last_on, includes_today=True)
     listed = []
-    for section in sections():
-        found = await section.find(digest)
-        if found.rows and section.is_listed:
+    for section in (one for one in sections() if one.is_listed):
+        found, to_do = await _found(digest, section)
+        if found.rows:
             listed.append(
                 TodaySection(
                     title=section.title,
-                    to_do=section.to_do,
+                    to_do=to_do,
                     needs_you=section.needs_you,
                     number=found.number,
                     page=section.page or None,
@@ -44,6 +45,18 @@ async def today(context: AnyContext, _: Sequence[Row]) -> Sequence[TodaySection]
                 )
             )
     return listed
+
+
+async def _found(digest: DigestContext, section: Section) -> tuple[Rows, str]:
+    """Return the rows of a section and what to do. A slow section says when it was checked, also if nothing was found."""
+    if section.is_slow is None or not await section.is_slow(digest):
+        return await section.find(digest), section.to_do
+    kept = await kept_rows(digest, section)
+    if kept is None:
+        return Rows(("Not checked yet.",)), "This is checked once a day, for the daily e-mail."
+    checked_on, found = kept
+    checked = f"This is checked once a day, last on {day_text(checked_on)}."
+    return (found, f"{section.to_do} {checked}") if found.rows else (Rows(("Nothing was found then.",)), checked)
 
 
 async def _row(tx: Transaction, text: str, section: Section) -> TodayRow:

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from datetime import datetime, time, timedelta
+from functools import partial
 from math import ceil
 
 from pydantic import JsonValue
 
 from handlers import needs
 from handlers.context import Context
-from handlers.digest import DigestContext, sections
+from handlers.digest import DigestContext, keep_rows, sections
 from handlers.staff import administrators_to_tell
-from handlers.sweeps import ChoreSweep, daily, every
+from handlers.sweeps import ChoreSweep, change, daily, every
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
 
@@ -27,6 +28,8 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
     digest = DigestContext(tx=tx, programme=context.programme, now=context.now, last_on=last_on)
     for section in sections():
         found = await section.find(digest)
+        if section.is_slow:
+            await change(context, partial(keep_rows, section=section, found=found))
         waiting += found.number
         if found.rows:
             more = [f"and {found.left_out} more"] if found.left_out else []
@@ -100,14 +103,23 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
             for one in seen.status.processes
         )
         for name in sorted(names - told):
-            await alarms.begin(context.tx, name, context.now)
             reasons: list[JsonValue] = [f"{need.text}. {need.detail}" for need in urgent if need.name == name]
             can_wait = is_starting and name in _SOLVED_BY_STARTING
-            _tell(context, name, "now", reasons, context.now + _STARTING if can_wait else None)
+            due_at = context.now + _STARTING if can_wait else None
+            await change(context, partial(_begin_alarm, name=name, reasons=reasons, due_at=due_at))
         for name in sorted(told - names):
-            await alarms.end(context.tx, name)
-            _tell(context, name, "over", [])
+            await change(context, partial(_end_alarm, name=name))
     yield
+
+
+async def _begin_alarm(context: Context, name: str, reasons: list[JsonValue], due_at: datetime | None) -> None:
+    if await alarms.begin(context.tx, name, context.now):
+        _tell(context, name, "now", reasons, due_at)
+
+
+async def _end_alarm(context: Context, name: str) -> None:
+    if await alarms.end(context.tx, name):
+        _tell(context, name, "over", [])
 
 
 def _tell(context: Context, name: str, state: str, reasons: list[JsonValue], due_at: datetime | None = None) -> None:

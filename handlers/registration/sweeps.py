@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta
+from functools import partial
 
 from pydantic import JsonValue
 
 from handlers.context import Context
 from handlers.registration.states import PENDING, STEPS, state_of, wanted_of_applicant
 from handlers.registration.transitions import facts_of
-from handlers.sweeps import daily
+from handlers.sweeps import change, daily
 from store.accounts import credentials, delegates
+from store.accounts.credentials import UnregisteredHolder
 from store.registration import registrations
 from store.registration.registrations import Registration
 
@@ -24,12 +26,13 @@ async def registration_ageing(context: Context) -> AsyncIterator[None]:
     context.now = datetime.combine(context.today, time(5), tzinfo=policy.zone)
     async for waiting in registrations.waiting_on_programme(context.tx):
         for registration in waiting:
-            await _load_current(context, registration.registration_id)
+            await change(context, partial(_load_current, registration_id=registration.registration_id))
+        yield
     # Look at all of them, because other changes affect their state. For example, a supervisor may be active again (rule 7).
     tomorrow = policy.day_begins(context.today + timedelta(days=1))
     async for page in registrations.waiting_on_applicants(context.tx, before=tomorrow):
         for one in page:
-            await _remind_or_expire(context, one)
+            await change(context, partial(_remind_or_expire, registration_id=one))
         yield
 
 
@@ -98,10 +101,13 @@ async def unregistered_prescribers(context: Context) -> AsyncIterator[None]:
         return
     long_ago = today - timedelta(days=context.policy.invitation_days)
     async for page in credentials.unregistered_holders(context.tx, today):
-        due = [one for one in page if one.email and (one.invited_on is None or one.invited_on <= long_ago)]
-        await credentials.record_invitations(context.tx, [one.number for one in due], today)
-        for one in due:
-            occasion = f"{one.number}:{context.occasion}"
-            facts = {"name": one.name}
-            context.notify("registration.invited", one.email, facts, occasion=occasion, is_per_address=False)
+        for one in page:
+            if one.email and (one.invited_on is None or one.invited_on <= long_ago):
+                await change(context, partial(_invite, holder=one))
         yield
+
+
+async def _invite(context: Context, holder: UnregisteredHolder) -> None:
+    await credentials.record_invitations(context.tx, [holder.number], context.today)
+    occasion = f"{holder.number}:{context.occasion}"
+    context.notify("registration.invited", holder.email, {"name": holder.name}, occasion=occasion, is_per_address=False)

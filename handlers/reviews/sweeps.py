@@ -17,7 +17,7 @@ from store.reviews.treatments import ReviewCounts
 _TOLD_LATE = timedelta(days=7)  # alerts older than this are not e-mailed; the system still shows them
 
 
-@daily("06:00")
+@daily("06:00", catches_up=True)
 async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     """E-mail prescribers how many new clinical alerts they have (rule 29).
 
@@ -57,7 +57,7 @@ def _send_alert_digest(context: Context, prescriber: Prescriber, noticed_on: dat
 _DAY = timedelta(days=1)
 
 
-@daily("06:00")
+@daily("06:00", catches_up=True)
 async def review_due(context: Context) -> AsyncIterator[None]:
     """Remind prescribers of due and overdue reviews, in one e-mail a day (rule 55).
 

@@ -9,6 +9,7 @@ from handlers.outcomes import Done, Outcome
 from handlers.registry import handles
 from messages.import_ import ImportInvitations, PlannedInvitations
 from store.switching import invitations
+from store.switching.invitations import Invitee
 
 
 @handles(ImportInvitations, bulk=True)
@@ -24,15 +25,29 @@ async def plan_invitations(contexts: Sequence[HandlerContext[ImportInvitations]]
 
 async def invite_next(context: Context) -> int:
     """E-mail those next in line until the day's number is reached. Return how many."""
+    share = await todays_share(context)
+    if share is None:
+        await invitations.forget_waiting(context.tx)  # They have set a password, or lost their access.
+    return sum([await invite(context, one) for one in share or ()])
+
+
+async def todays_share(context: Context) -> Sequence[Invitee] | None:
+    """Return those next in line who may still be invited today, or None if nobody waits."""
     first = await invitations.waiting(context.tx, limit=1)
     if not first:
-        await invitations.forget_waiting(context.tx)  # They have set a password, or lost their access.
-        return 0
-    left, sent = first[0].per_day - await invitations.count_on(context.tx, context.today), 0
+        return None
+    while True:
+        invited = await invitations.count_on(context.tx, context.today)
+        share = await invitations.waiting(context.tx, limit=max(first[0].per_day - invited, 0))
+        if invited == await invitations.count_on(context.tx, context.today):  # or another machine has invited some
+            return share
+
+
+async def invite(context: Context, one: Invitee) -> bool:
+    """E-mail a user. Return False if the user does not wait any more."""
+    if not await invitations.mark(context.tx, one.account_id, context.today):
+        return False
     begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
-    for one in await invitations.waiting(context.tx, limit=max(left, 0)):
-        if await invitations.mark(context.tx, one.account_id, context.today):
-            facts = {"name": f"{one.first_name} {one.last_name}", "begins_on": begins_on}
-            context.notify("account.invited", one.email, facts, occasion=one.account_id, is_per_address=False)
-            sent += 1
-    return sent
+    facts = {"name": f"{one.first_name} {one.last_name}", "begins_on": begins_on}
+    context.notify("account.invited", one.email, facts, occasion=one.account_id, is_per_address=False)
+    return True

@@ -59,9 +59,15 @@ async def causes(tx: Transaction, account_id: str) -> list[Cause]:
 
 
 async def expired(tx: Transaction, today: date, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
-    """Yield temporary suspensions that are over. The caller must end all of a page before it asks for the next page."""
-    while rows := await tx.rows("standing.over", today=today.isoformat(), most=page):
+    """Yield temporary suspensions that are over, page by page."""
+    after = {"after_on": ("until_on", ""), "after_no": ("no", 0)}
+    async for rows in paged(tx, "standing.over", page=page, after=after, today=today.isoformat()):
         yield [Suspension(row["account_id"], row["cause"]) for row in rows]
+
+
+async def expired_causes(tx: Transaction, account_id: str, today: date) -> Sequence[Cause]:
+    """Return the causes of an account's temporary suspensions that are over."""
+    return [row["cause"] for row in await tx.rows("standing.over_for", account_id=account_id, today=today.isoformat())]
 
 
 async def record(tx: Transaction, account_id: str, change: Change) -> None:

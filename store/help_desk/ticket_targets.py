@@ -12,7 +12,7 @@ from typing import Literal
 
 from messages.ticket import Category
 from store.contract import Transaction, as_moment, as_text
-from store.fields import values_of
+from store.fields import read, values_of
 from store.help_desk.tickets import Act, Ticket
 from store.paging import Key, paged
 
@@ -67,21 +67,24 @@ async def take_due_notices(tx: Transaction, now: datetime, *, page: int = 500) -
 
     If a target is missed before its warning was sent, there is only the notice that it is missed.
     """
-    while True:
-        rows = await tx.rows("ticket_targets.speaking", now=as_text(now), most=page)
-        notices = []
-        for row in rows:
-            is_missed = row["due_at"] <= as_text(now)
-            next_at = None if is_missed else row["due_at"]
-            if await tx.run("ticket_targets.spoken", no=row["no"], speaks_at=row["speaks_at"], next_at=next_at):
-                due_at = as_moment(row["due_at"])
-                notices.append(
-                    TargetNotice(row["no"], row["number"], row["period"], row["what"], row["category"], due_at)
-                )
-        if notices:
+    async for due in due_notices(tx, now, page=page):
+        if notices := [one for one, next_notice_at in due if await take_notice(tx, one, next_notice_at, now)]:
             yield notices
-        if len(rows) < page:
-            return
+
+
+async def due_notices(
+    tx: Transaction, now: datetime, *, page: int = 500
+) -> AsyncIterator[Sequence[tuple[TargetNotice, datetime]]]:
+    """Yield the notices that are due, each with the time when it became due, page by page."""
+    after: Key = {"after_at": ("speaks_at", ""), "after_no": ("no", 0)}
+    async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=as_text(now)):
+        yield [(read(TargetNotice, row), as_moment(row["speaks_at"])) for row in rows]
+
+
+async def take_notice(tx: Transaction, notice: TargetNotice, next_notice_at: datetime, now: datetime) -> bool:
+    """Mark a notice as sent. Return False if it was sent since it was read, or its target has ended."""
+    next_at = None if notice.due_at <= now else as_text(notice.due_at)
+    return await tx.run("ticket_targets.spoken", no=notice.no, speaks_at=as_text(next_notice_at), next_at=next_at) == 1
 
 
 async def missed(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[MissedTarget]]:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from messages.history import Period
 from store.contract import Row, Transaction, as_text
 from store.fields import read, values_of
-from store.paging import paged
+from store.paging import Key, paged
 
 
 class Look(NamedTuple):
@@ -164,6 +164,33 @@ async def looks(tx: Transaction, *, since: datetime, page: int = 1000) -> AsyncI
 async def expire(tx: Transaction, *, today: date) -> int:
     """End approved requests whose last day has passed. Return their number."""
     return await tx.run("history.expire", today=today.isoformat())
+
+
+async def uncollected(tx: Transaction, *, today: date, page: int = 1000) -> AsyncIterator[Sequence[int]]:
+    """Yield the numbers of approved requests whose last day has passed, page by page."""
+    async for rows in paged(tx, "history.uncollected", page=page, after={"after": ("no", 0)}, today=today.isoformat()):
+        yield [row["no"] for row in rows]
+
+
+async def expire_one(tx: Transaction, no: int, *, today: date) -> None:
+    """End a request if it is still approved and its last day has passed."""
+    await tx.run("history.expire_one", no=no, today=today.isoformat())
+
+
+async def pages_between(
+    tx: Transaction, from_at: datetime, to_at: datetime, *, page: int = 500
+) -> AsyncIterator[Sequence[Request]]:
+    """Yield the requests that were made between two moments, oldest first, page by page."""
+    after: Key = {"from_at": ("asked_at", as_text(from_at)), "after": ("no", 0)}
+    async for rows in paged(tx, "history.page_between", page=page, after=after, to_at=as_text(to_at)):
+        yield [request_from_row(row) for row in rows]
+
+
+async def count_since(tx: Transaction, since: datetime, *, limit: int) -> int:
+    """Return how many requests were made since a moment. Counting stops at the limit."""
+    row = await tx.row("history.count_since", since=as_text(since), most=limit)
+    assert row is not None
+    return int(row["number"])
 
 
 async def searches_since(tx: Transaction, requester_id: str, *, now: datetime, minutes: int) -> int:

@@ -12,11 +12,11 @@ async def told(tx: Transaction) -> frozenset[str]:
     return frozenset(row["need"] for row in await tx.rows("alarms.all"))
 
 
-async def begin(tx: Transaction, need: str, now: datetime) -> None:
-    """Store that the operators are told about a need."""
-    await tx.run("alarms.begin", need=need, since_at=as_text(now))
+async def begin(tx: Transaction, need: str, now: datetime) -> bool:
+    """Store that the operators are told about a need. Return False if they were told already."""
+    return await tx.run("alarms.begin", need=need, since_at=as_text(now)) == 1
 
 
-async def end(tx: Transaction, need: str) -> None:
-    """Store that a need is over."""
-    await tx.run("alarms.end", need=need)
+async def end(tx: Transaction, need: str) -> bool:
+    """Store that a need is over. Return False if that was stored already."""
+    return await tx.run("alarms.end", need=need) == 1

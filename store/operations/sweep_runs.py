@@ -22,3 +22,26 @@ async def days_since_last_run(tx: Transaction, sweep: str, today: date) -> Seque
     last_on = await last_before(tx, sweep, today)
     missed = 0 if last_on is None else min((today - last_on).days - 1, _DAYS_MAX)
     return [today - timedelta(days=ago) for ago in range(missed, -1, -1)]
+
+
+async def has_run(tx: Transaction, sweep: str, on: date) -> bool:
+    """Return whether a sweep has run for a date."""
+    return await tx.row("sweeps.has_run", sweep=sweep, for_date=on.isoformat()) is not None
+
+
+async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:
+    """Note a step of a run, and keep other machines' steps waiting until the commit. Return the notices of all steps."""
+    row = await tx.row("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)
+    assert row is not None
+    return int(row["notices"])
+
+
+async def end_steps(tx: Transaction, sweep: str, on: date) -> None:
+    """Note that no run up to a date is under way any more."""
+    await tx.run("sweeps.end_steps", sweep=sweep, for_date=on.isoformat())
+
+
+async def cut_off_before(tx: Transaction, sweep: str, today: date) -> Sequence[date]:
+    """Return the earlier dates for which a sweep has written some steps but not the last, oldest first."""
+    rows = await tx.rows("sweeps.cut_off_before", sweep=sweep, today=today.isoformat())
+    return [date.fromisoformat(row["for_date"]) for row in rows]

@@ -80,6 +80,23 @@ SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, ot
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
 FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at ORDER BY no
 
+-- name: uncollected
+-- Approved requests whose last day has passed, page by page. SQLite uses the index only if its condition is repeated.
+SELECT no FROM history_requests
+WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after AND collect_until < :today ORDER BY no LIMIT :most
+
+-- name: expire_one
+UPDATE history_requests SET state = 'expired' WHERE no = :no AND state = 'approved' AND collect_until < :today
+
+-- name: page_between
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at AND (asked_at > :from_at OR no > :after)
+ORDER BY asked_at, no LIMIT :most
+
+-- name: count_since
+SELECT count(*) AS number FROM (SELECT 1 FROM history_requests WHERE asked_at >= :since ORDER BY asked_at LIMIT :most) AS recent
+
 -- name: first_since
 -- The number of the first request since a moment.
 SELECT no FROM history_requests WHERE asked_at >= :since ORDER BY asked_at, no LIMIT 1

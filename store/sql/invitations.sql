@@ -20,4 +20,12 @@ WHERE i.invited_on = '' AND i.per_day > 0 AND a.state = 'active' AND a.password_
 ORDER BY i.no LIMIT :most
 
 -- name: mark
-UPDATE invitations SET invited_on = :invited_on WHERE account_id = :account_id AND invited_on = ''
+UPDATE invitations SET invited_on = :invited_on WHERE account_id = :account_id AND invited_on = '' AND per_day > 0
+    AND EXISTS (SELECT 1 FROM accounts WHERE account_id = :account_id AND state = 'active' AND password_hash = '')
+
+-- name: in_line
+SELECT no, account_id FROM invitations WHERE invited_on = '' AND per_day > 0 AND no > :after ORDER BY no LIMIT :most
+
+-- name: forget_if_needless
+UPDATE invitations SET per_day = 0 WHERE account_id = :account_id AND invited_on = ''
+    AND NOT EXISTS (SELECT 1 FROM accounts WHERE account_id = :account_id AND state = 'active' AND password_hash = '')

@@ -27,5 +27,8 @@ DELETE FROM login_failures WHERE address_key = :address_key
 
 -- name: forget_before
 -- Deletes failures that no longer count.
-DELETE FROM login_failures WHERE address_key IN (SELECT address_key FROM login_failures
-    WHERE failing_since < :moment AND locked_until < :locked_before ORDER BY failing_since LIMIT :most)
+DELETE FROM login_failures WHERE address_key IN (
+    SELECT address_key FROM login_failures WHERE locked_until = '' AND failing_since < :moment
+    UNION ALL
+    SELECT address_key FROM login_failures WHERE locked_until > '' AND locked_until < :locked_before AND failing_since < :moment
+    LIMIT :most)

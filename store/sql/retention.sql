@@ -50,4 +50,4 @@ DELETE FROM dead_letters WHERE no IN (
 -- name: erase_reports
 -- Erases the content of old stored reports. The row stays, because the audit trail names it.
 UPDATE history_copies SET key_id = '', content = :nothing WHERE no IN (
-    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before LIMIT :most)
+    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before ORDER BY made_at LIMIT :most)

@@ -11,10 +11,15 @@ UPDATE suspensions SET ended_at = :ended_at WHERE account_id = :account_id AND c
 SELECT cause FROM suspensions WHERE account_id = :account_id AND ended_at IS NULL ORDER BY cause
 
 -- name: over
--- Temporary suspensions that are over, page by page. The caller ends them, so the next page has others.
-SELECT account_id, cause FROM suspensions
+-- Temporary suspensions that are over, page by page.
+SELECT no, until_on, account_id, cause FROM suspensions
 WHERE ended_at IS NULL AND until_on IS NOT NULL AND until_on <= :today
+    AND until_on >= :after_on AND (until_on > :after_on OR no > :after_no)
 ORDER BY until_on, no LIMIT :most
+
+-- name: over_for
+-- The temporary suspensions of an account that are over.
+SELECT cause FROM suspensions WHERE account_id = :account_id AND ended_at IS NULL AND coalesce(until_on, '9999') <= :today ORDER BY cause
 
 -- name: record
 INSERT INTO account_history (account_id, what, ground, actor, reason, changed_at)

@@ -26,3 +26,31 @@ UPDATE interval_runs SET notices = :notices WHERE sweep = :sweep AND slot = :slo
 SELECT sweep, max(for_date) AS for_date, max(ran_at) AS ran_at FROM sweep_runs GROUP BY sweep
 UNION ALL SELECT sweep, substr(slot, 1, 16), ran_at FROM interval_runs
 ORDER BY sweep
+
+-- name: has_run
+SELECT 1 AS found FROM sweep_runs WHERE sweep = :sweep AND for_date = :for_date
+
+-- name: has_run_slot
+-- Finds a row if claim_slot would change none.
+SELECT 1 AS found FROM interval_runs WHERE sweep = :sweep AND slot >= :slot AND slot <= :unbelievable
+
+-- name: add_step
+-- Adds to the notices of a run that is under way. The row stays locked, so the steps of two machines take turns.
+INSERT INTO sweeps_begun (sweep, for_date, notices) VALUES (:sweep, :for_date, :notices)
+ON CONFLICT (sweep, for_date) DO UPDATE SET notices = sweeps_begun.notices + excluded.notices
+RETURNING notices
+
+-- name: end_steps
+-- Forgets a run that is complete, and earlier ones that were cut off.
+DELETE FROM sweeps_begun WHERE sweep = :sweep AND for_date <= :for_date
+
+-- name: cut_off_before
+SELECT for_date FROM sweeps_begun WHERE sweep = :sweep AND for_date < :today ORDER BY for_date
+
+-- name: keep_section
+INSERT INTO digest_sections (place, for_date, found) VALUES (:place, :for_date, :found)
+ON CONFLICT (place) DO UPDATE SET for_date = excluded.for_date, found = excluded.found
+WHERE digest_sections.for_date <= excluded.for_date
+
+-- name: kept_section
+SELECT for_date, found FROM digest_sections WHERE place = :place

@@ -13,7 +13,8 @@ WHERE ticket_no = :ticket_no AND ended_at IS NULL AND (:what = '' OR what = :wha
 -- Notices to administrators that are due, oldest first.
 SELECT p.no, p.ticket_no, p.period, p.what, p.category, p.due_at, p.speaks_at, t.number
 FROM ticket_targets p JOIN tickets t ON t.no = p.ticket_no
-WHERE p.speaks_at <= :now ORDER BY p.speaks_at, p.no LIMIT :most
+WHERE p.speaks_at <= :now AND p.speaks_at >= :after_at AND (p.speaks_at > :after_at OR p.no > :after_no)
+ORDER BY p.speaks_at, p.no LIMIT :most
 
 -- name: spoken
 -- The notice is sent. Changes 0 rows if another process sent it.

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 
 from messages.lists.accounts import NO_PASSWORD_ON
 from store.contract import Transaction
 from store.fields import read
+from store.paging import paged
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +32,17 @@ async def line_up(tx: Transaction, per_day: int) -> int:
 async def forget_waiting(tx: Transaction) -> None:
     """Let nobody wait any more."""
     await tx.run("invitations.forget_waiting")
+
+
+async def in_line(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[str]]:
+    """Yield the accounts that are in line, whether or not they still need an invitation, page by page."""
+    async for rows in paged(tx, "invitations.in_line", page=page, after={"after": ("no", 0)}):
+        yield [row["account_id"] for row in rows]
+
+
+async def forget_if_needless(tx: Transaction, account_id: str) -> None:
+    """Take a user out of the line who has set a password, or has lost access."""
+    await tx.run("invitations.forget_if_needless", account_id=account_id)
 
 
 async def count_on(tx: Transaction, day: date) -> int:

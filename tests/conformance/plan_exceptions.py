@@ -17,7 +17,7 @@ SMALL_TABLES = {
     "interval_runs journal_head migrations oldest_release paused processes projection_late troubles",
     "a few rows a day, month or year": "agency_lists inbox_tally record_months recovery_findings sweep_runs terms",
     "catalogs, which do not grow with use": "covered_drugs drugs publishers unmonitored_products",
-    "emptied within seconds or days": "flow journal_changes journal_notes sign_ins",
+    "emptied within seconds or days": "flow journal_changes journal_notes sign_ins sweeps_begun",
 }
 
 OPEN_WORK = {
@@ -52,10 +52,10 @@ JOBS = {
     "stream.without_effect treatments.drop_month treatments.drop_unfounded treatments.next_untreated",
     "sweeps": "accounts.passwords_expiring alerts.noticed credentials.lapsed_unnoticed credentials.lapsing_on "
     "credentials.unregistered dead_letters.unauthorised delegates.rosters_unconfirmed dispensers.behind invitations.count_on "
-    "invitations.forget_waiting invitations.line_up invitations.waiting logins.forget_before "
+    "invitations.forget_waiting invitations.in_line invitations.line_up invitations.waiting standing.over "
     "registrations.waiting_on_applicants retention.* reviews.prescribers submissions.uncorrected treatments.due",
     "the administrators' digest": "agencies.dropped alerts.posted bounces.marked_count credentials.suspended_since "
-    "history.between history.looks numbers.repeated proposals.counts proposals.mixes reviews.refusals "
+    "history.between history.looks history.page_between numbers.repeated proposals.counts proposals.mixes reviews.refusals "
     "standing.eligibility_to_look_at standing.reported_changes submissions.told_nobody treatments.missed_counts",
 }
 """Statements that no user's request runs."""

@@ -10,6 +10,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import Executor
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import starmap
@@ -25,11 +26,13 @@ from handlers.registry import handlers
 from messages.codec import Limits, decode, unpacked_size
 from messages.envelope import Envelope
 from messages.errors import Permanent
+from messages.list import ListRequested
 from messages.message import Message, sealed_fields
 from store.contract import Store, Transaction
 from store.dispensing import publishers
 from store.messaging import deferred, inbox
 from store.messaging.inbox import Claimed
+from store.precedence import bulk_work
 from workers.consuming.answers import accepted
 from workers.consuming.attempt import SERVICE_AWAY, Attempt, Dead, PreparedMessage, Wait, after_failure, reason_of
 from workers.consuming.notes import NoteWriter, Sealed
@@ -172,7 +175,9 @@ class Processor:
         make = handlers()[context.envelope.kind].private_answer
         try:
             if result is None and make is not None:
-                result = await self.store.read(lambda tx: make(replace(context, tx=tx)))
+                reads_long = isinstance(context.message, ListRequested) and context.message.list == "today"
+                with bulk_work(reads_long=True) if reads_long else nullcontext():  # logins must not wait for a digest
+                    result = await self.store.read(lambda tx: make(replace(context, tx=tx)))
             await self.send_privately(context.envelope, accepted(context.envelope, Done(result)))
         except Exception as error:  # noqa: BLE001 - the message is committed, so this must not look like its failure
             _log_lost_answer(context.envelope, error)

@@ -1,13 +1,18 @@
-"""Run each sweep when it is due, also after downtime. The store decides which machine runs it."""
+"""Run each sweep when it is due, also after downtime. A sweep reads outside the write lock and writes in short steps.
+
+A run counts when its last step is committed. Until then any machine may run it too: the outbox drops the e-mails that it has,
+and each change checks that it is still due. So a crash leaves no claim that somebody must wait for.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, time, timedelta
+from functools import partial
 from typing import assert_never
 
 import structlog
@@ -17,10 +22,12 @@ from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, p
 from messages.errors import Misconfigured, StoreTooSlow, Transient
 from store.contract import Store, Transaction, as_text
 from store.messaging import outbox
-from store.operations import audit, failures
+from store.operations import audit, failures, sweep_runs
 from store.operations.audit import Entry
 from store.operations.recording import Recording, email_changes
+from store.precedence import bulk_work
 from workers.runtime.service_loop import Failures, run_until_stopped
+from workers.scheduling.steps import Step, steps_of
 
 log = structlog.get_logger("pmp.scheduler")
 
@@ -30,6 +37,10 @@ _POLL_SECONDS = 20.0
 
 class _DryRunEnded(Exception):
     """Ends a dry run, so that the store rolls back."""
+
+
+class _RanMeanwhile(Exception):
+    """Another machine has completed the run, so the store rolls this step back."""
 
 
 @dataclass(slots=True)
@@ -105,68 +116,103 @@ class Scheduler:
         Return None if it has already run for that date. An interval sweep always runs. It covers all that became due by the end
         of that day and has no notice yet.
         """
-        match sweep:
-            case Sweep():
-                written = await self._run_daily(sweep, on)
-            case IntervalSweep():
-                written = await self.store.write(lambda tx: self._stage(tx, sweep, on, self._by(on)))
-            case ChoreSweep():
-                written = await self._run_chores(sweep, on, stopping or asyncio.Event())
-            case _:
-                assert_never(sweep)
+        stopping = stopping or asyncio.Event()
+        with bulk_work(reads_long=True):
+            match sweep:
+                case Sweep():
+                    written = await self._run_daily(sweep, on, stopping)
+                case IntervalSweep():
+                    written = 0
+                    async for step in self._steps(sweep, on, self._by(on)):
+                        written += await self.store.write(partial(self._stage, sweep=sweep, on=on, step=step))
+                case ChoreSweep():
+                    written = await self._run_chores(sweep, on, stopping)
+                case _:
+                    assert_never(sweep)
         if written is not None:
             log.info("sweep_ran", sweep=sweep.name, on=on.isoformat(), notices=written)
             self.woken()
         return written
 
     async def rehearse_sweep(self, sweep: AnySweep, on: date) -> Counter[str]:
-        """Count the notices that a run would write. The run is real, but rolled back."""
+        """Count the notices that a run would write. Each step is real, but rolled back."""
         found: Counter[str] = Counter()
         if isinstance(sweep, ChoreSweep):
             return found
 
-        async def unit(tx: Transaction) -> None:
-            context = self._context(tx, sweep, on, self._by(on))
-            async for page in pages_of(sweep, context):
+        async def unit(tx: Transaction, step: Step) -> None:
+            context = Context(tx=tx, programme=self.programme, now=step.now)
+            async for page in pages_of(replace(sweep, notices=step.apply), context):
                 found.update(one.name for one in page)
             raise _DryRunEnded
 
-        with suppress(_DryRunEnded):
-            await self.store.write(unit)
+        with bulk_work(reads_long=True):
+            async for step in self._steps(sweep, on, self._by(on)):
+                with suppress(_DryRunEnded):
+                    await (self.store.write if step.changes else self.store.read)(partial(unit, step=step))
         return found
 
-    def _context(self, tx: Transaction, sweep: AnySweep, on: date, by: datetime) -> Context:
-        """Return the context of a sweep. A daily one has the beginning of its day as the time, also if it runs later."""
+    def _steps(self, sweep: Sweep | IntervalSweep, on: date, by: datetime) -> AsyncIterator[Step]:
+        """Return the steps of a sweep. A daily one has the beginning of its day as the time, also if it runs later."""
         now = by if isinstance(sweep, IntervalSweep) else self.programme.policy.day_begins(on)
-        return Context(tx=tx, programme=self.programme, now=now)
+        return steps_of(sweep, self.store, self.programme, now)
 
-    async def _run_daily(self, sweep: Sweep, on: date) -> int | None:
-        async def unit(tx: Transaction) -> int | None:
-            if not await self._claim(tx, sweep, on):
-                return None
-            written = await self._stage(tx, sweep, on)
-            await self._finish(tx, sweep, on, written)
+    async def _run_daily(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
+        if await self.store.read(lambda tx: sweep_runs.has_run(tx, sweep.name, on)):
+            return None
+        if sweep.catches_up:
+            for day in await self.store.read(lambda tx: sweep_runs.cut_off_before(tx, sweep.name, on)):
+                await self._run_day(sweep, day, stopping)
+                if stopping.is_set():
+                    return None
+        return await self._run_day(sweep, on, stopping)
+
+    async def _run_day(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
+        async def unit(tx: Transaction, step: Step) -> int:
+            await sweep_runs.add_step(tx, sweep.name, on, 0)  # first, because it waits for the step of another machine
+            is_open = (
+                await self._claim(tx, sweep, on) if step.is_last else not await sweep_runs.has_run(tx, sweep.name, on)
+            )
+            if not is_open:
+                raise _RanMeanwhile
+            written = await sweep_runs.add_step(tx, sweep.name, on, await self._stage(tx, sweep, on, step))
+            if step.is_last:
+                await sweep_runs.end_steps(tx, sweep.name, on)
+                await self._finish(tx, sweep, on, written)
             return written
 
-        return await self.store.write(unit)
+        with suppress(_RanMeanwhile):
+            async for step in self._steps(sweep, on, self.clock()):
+                written = await self.store.write(partial(unit, step=step))
+                if step.is_last:
+                    return written
+                if stopping.is_set():
+                    break
+        return None
 
     async def _run_interval(self, sweep: IntervalSweep) -> int | None:
-        now = self.clock()
+        now, written = self.clock(), 0
+        slot = {"sweep": sweep.name, "slot": as_text(sweep.slot(now))}
+        unbelievable = as_text(now + _CLOCKS_DIFFER_AT_MOST)
 
-        async def unit(tx: Transaction) -> int | None:
-            slot = {"sweep": sweep.name, "slot": as_text(sweep.slot(now))}
-            claimed = await tx.run(
-                "sweeps.claim_slot", **slot, ran_at=as_text(now), ran_by=self.machine,
-                unbelievable=as_text(now + _CLOCKS_DIFFER_AT_MOST),
-            )  # fmt: skip
-            if not claimed:
-                return None
-            written = await self._stage(tx, sweep, now.date(), now)
-            await tx.run("sweeps.finish_slot", **slot, notices=written)
-            await failures.end(tx, _part(sweep), now)
-            return written
+        async def unit(tx: Transaction, step: Step) -> int:
+            if step.is_last and not await tx.run(
+                "sweeps.claim_slot", **slot, ran_at=as_text(now), ran_by=self.machine, unbelievable=unbelievable
+            ):
+                raise _RanMeanwhile
+            total = written + await self._stage(tx, sweep, now.date(), step)
+            if step.is_last:
+                await tx.run("sweeps.finish_slot", **slot, notices=total)
+                await failures.end(tx, _part(sweep), now)
+            return total
 
-        written = await self.store.write(unit)
+        if await self.store.read(lambda tx: tx.row("sweeps.has_run_slot", **slot, unbelievable=unbelievable)):
+            return None
+        try:
+            async for step in self._steps(sweep, now.date(), now):
+                written = await self.store.write(partial(unit, step=step))
+        except _RanMeanwhile:
+            return None
         if written:
             log.info("sweep_ran", sweep=sweep.name, on=as_text(sweep.slot(now)), notices=written)
             self.woken()
@@ -211,7 +257,7 @@ class Scheduler:
 
     async def _tidy(self, tx: Transaction, sweep: ChoreSweep, chore: Chore, on: date) -> int:
         watched = Recording(tx, self.programme.audit_keys.first)
-        done = await chore(self._context(watched, sweep, on, self.clock()))
+        done = await chore(Context(tx=watched, programme=self.programme, now=self.programme.policy.day_begins(on)))
         await self._audit(watched, sweep, on)
         return done
 
@@ -225,12 +271,12 @@ class Scheduler:
         await tx.run("sweeps.finish", sweep=sweep.name, for_date=on.isoformat(), notices=number)
         await failures.end(tx, _part(sweep), self.clock())
 
-    async def _stage(self, tx: Transaction, sweep: Sweep | IntervalSweep, on: date, by: datetime | None = None) -> int:
-        """Store the notices of a sweep, and its changes in the audit trail, page by page."""
+    async def _stage(self, tx: Transaction, sweep: Sweep | IntervalSweep, on: date, step: Step) -> int:
+        """Write a step, and add it to the audit trail. Return the number of new notices."""
         now, written = self.clock(), 0
         watched = Recording(tx, self.programme.audit_keys.first)
-        context = self._context(watched, sweep, on, by or now)
-        async for page in pages_of(sweep, context):
+        context = Context(tx=watched, programme=self.programme, now=step.now)
+        async for page in pages_of(replace(sweep, notices=step.apply), context):
             written += await outbox.stage_all(tx, page, now)
             watched.changes += email_changes((one.key for one in page), self.programme.audit_keys.first)
             await self._audit(watched, sweep, on)

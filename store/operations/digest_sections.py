@@ -1,0 +1,18 @@
+"""Keep what the slow sections of the administrators' digest found, so that a page can show it without the long read."""
+
+from __future__ import annotations
+
+from datetime import date
+
+from store.contract import Transaction
+
+
+async def keep(tx: Transaction, place: int, on: date, found: str) -> None:
+    """Store the JSON of a section, unless that of a later day is stored."""
+    await tx.run("sweeps.keep_section", place=place, for_date=on.isoformat(), found=found)
+
+
+async def kept(tx: Transaction, place: int) -> tuple[date, str] | None:
+    """Return the day and the JSON of a section, or None if no digest has stored it."""
+    row = await tx.row("sweeps.kept_section", place=place)
+    return None if row is None else (date.fromisoformat(row["for_date"]), row["found"])

@@ -1,0 +1,50 @@
+"""Read for a long time without an open transaction."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Final
+
+from store.contract import Row, Store, Transaction, Value
+from store.statements import statements
+
+_LOCKS: Final = re.compile(r"\bFOR (NO KEY |KEY )?(UPDATE|SHARE)\b|pg_\w*advisory")
+
+
+class NeedsWriter(Exception):
+    """A statement changes or locks rows, so it needs a write transaction."""
+
+
+@dataclass(slots=True)
+class Reading(Transaction):
+    """Runs each query in a snapshot of its own, as PostgreSQL does within a write transaction.
+
+    One long snapshot would keep a connection from other readers, and keep the database from reusing the space of old rows.
+    """
+
+    store: Store
+    writes: int = 0
+
+    async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
+        """Implement ``Transaction.rows``."""
+        if statement in _writing():
+            raise NeedsWriter(statement)
+        return await self.store.read(lambda tx: tx.rows(statement, **values))
+
+    async def run(self, statement: str, **_values: Value) -> int:
+        """Refuse ``Transaction.run``."""
+        raise NeedsWriter(statement)
+
+    async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:  # noqa: ARG002 - the contract names it
+        """Refuse ``Transaction.insert_all``."""
+        raise NeedsWriter(statement)
+
+
+@cache
+def _writing() -> frozenset[str]:
+    """Return the statements that need a writer on either engine, so that both behave alike."""
+    known = [*statements("sqlite").items(), *statements("postgres").items()]
+    return frozenset(name for name, one in known if not one.is_query or _LOCKS.search(one.sql))
