@@ -9,7 +9,7 @@ from operator import itemgetter
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
-from handlers.dispensing.parsing import Detail, ReadSubmission, check_rules, open_error, runs_of
+from handlers.dispensing.parsing import Detail, ReadSubmission, check_rules, open_error, patients_in, runs_of
 from handlers.policy import Policy
 from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
@@ -302,7 +302,8 @@ def read_list(message: DispensationRecordsSubmitted, now: datetime, policy: Poli
         faults=reader.ledger.listed,
         faults_total=reader.ledger.total,
     )
+    runs = runs_of(reader.kept)
     return ReadSubmission(
-        report, message.transaction, created_at, str(reader.content), rules, pharmacies, (), runs_of(reader.kept),
-        tuple(reader.errors),
+        report, message.transaction, created_at, str(reader.content), rules, pharmacies, (), runs,
+        tuple(reader.errors), patients_in(runs),
     )  # fmt: skip

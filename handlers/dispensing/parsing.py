@@ -11,6 +11,7 @@ from itertools import groupby
 from types import MappingProxyType
 from typing import NamedTuple
 
+from handlers.dispensing.patients_by_sound import patients_by_sound
 from handlers.policy import Policy
 from messages.asap.faults import Fault
 from messages.asap.fields import species_of
@@ -22,6 +23,7 @@ from messages.identifiers import prescribing_number
 from store.contract import as_text
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
+from store.dispensing.unread_persons import Packed
 
 _KNOWN_BY = {"PHA01", "PHA02", "PHA03"}  # the numbers of a dispenser
 
@@ -68,6 +70,7 @@ class ReadSubmission:
     zero_reports: tuple[ZeroReport, ...]
     runs: tuple[Run, ...]
     errors: tuple[OpenError, ...]
+    patients: Packed = ()
 
 
 _SUBMITTER: Mapping[str, Setting] = MappingProxyType({"accept": "off", "warn": "warning", "refuse": "error"})
@@ -118,7 +121,13 @@ def read_file(body: bytes, now: datetime, policy: Policy) -> ReadSubmission:
         zero_reports=tuple(zero for zero in reading.zero_reports if zero.is_valid and report.form != "test"),
         runs=tuple(good.runs),
         errors=tuple(errors),
+        patients=patients_in(good.runs),
     )
+
+
+def patients_in(runs: Iterable[Run]) -> Packed:
+    """Return the patients whom these records may bring."""
+    return patients_by_sound(run.contents for run in runs if run.status != "void")
 
 
 def runs_of(kept: Iterable[tuple[int, Status, Content, int, Detail]]) -> tuple[Run, ...]:

@@ -34,7 +34,7 @@ from messages.asap.severities import CheckRules
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from store.contract import as_moment
-from store.dispensing import dispensations, dispensers, registrants, submissions
+from store.dispensing import dispensations, dispensers, registrants, submissions, unread_persons
 from store.dispensing.dispensations import Counts
 from store.dispensing.dispensers import Dispenser, Report
 from store.dispensing.registrants import registrant_of
@@ -71,6 +71,7 @@ async def store_submission(
             if source.is_unknown:
                 raise unknown_dispenser(one.dea, one.npi, one.ncpdp)
     counts = await _store_runs(context, read.rules, after, len(sources))
+    await unread_persons.add(tx, read.patients, seq=context.seq)
     if form == "void":
         count, found = await _void_transaction(context, read, before)
         after.note_void(found, voided=count.voided)
@@ -115,7 +116,7 @@ def _under_used_number(read: ReadSubmission) -> ReadSubmission:
     ledger = Ledger(read.rules)
     ledger.note(Finding("F11", "TH02"), 1)
     report = FileReport(read.report.version, read.report.transaction, "failed", (), ledger.listed, ledger.total)
-    return replace(read, report=report, pharmacies=(), zero_reports=(), runs=(), errors=())
+    return replace(read, report=report, pharmacies=(), zero_reports=(), runs=(), errors=(), patients=())
 
 
 async def _check(context: AnyContext, read: ReadSubmission) -> tuple[Sequence[Source], CheckedSubmission]:

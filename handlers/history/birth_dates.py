@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from handlers.history.clues import clues_of, number_clues, phone_of
@@ -19,22 +19,30 @@ _FORMS_MAX: Final = 200
 _FEW: Final = 2
 
 
-async def keys_to_compare(tx: Transaction, own: Sequence[Entry]) -> list[str]:
+async def keys_to_compare(tx: Transaction, own: Sequence[Entry], unread: Collection[Identity] = ()) -> list[str]:
     """Return the keys of people with the patient's names whose records are worth reading.
 
     These are all who have the ZIP code or a rare name. Of the others, the stored clues tell who has one of the patient's numbers.
+    ``unread`` has people of these names in the newest records. Their clues are not stored yet, so they come last.
     """
     telling = [one for one in differing(own) if one.traits.numbers or phone_of(one)]
     forms, found = {identity_in(one.row, one.key) for one in telling}, set[Identity]()
     for form in forms:
         named = await identities.same_name(tx, form, sounds=sounds_of(form.last_name, form.first_name), most=_FORMS_MAX)
         found.update(one for one in named if _names(one) == _names(form))
+    found.update(unread if telling else ())
     zips = {one.zip for one in forms}
     near = {one.patient_key for one in found if one.zip in zips or len(found) <= _FEW}
     far = {one.patient_key: one.born_on for one in found if one.patient_key not in near}
     wanted = {clue for born_on in set(far.values()) for one in telling for clue in clues_of(one, born_on)}
     holders = {one.holder for one in await clues.holders(tx, wanted)} if wanted else set()
-    return [*sorted(holders & far.keys()), *sorted(near)]
+    unknown = {one.patient_key for one in unread} & far.keys() - holders
+    return [*sorted(holders & far.keys()), *sorted(near), *sorted(unknown)]
+
+
+def has_same_name(one: Identity, form: Identity) -> bool:
+    """Tell whether ``keys_to_compare`` finds a written form for a patient's form, once the projection has stored it."""
+    return identities.is_namesake(one, form) and _names(one) == _names(form)
 
 
 def differ_in_birth_date(own: Iterable[Entry], others: Iterable[Entry]) -> bool:

@@ -20,7 +20,7 @@ from handlers.registry import handles
 from handlers.rights.refused_queries import note_refusal
 from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
 from messages.history_report import AnswerOutcome, ListedPerson
-from store.history import fills, requests
+from store.history import requests
 from store.history.requests import Request
 from store.reviews import patients, proposals
 
@@ -78,7 +78,6 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
 async def respond(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Search for the patient of a request, and answer (rules 82, 83, 87)."""
     criteria, animal = Criteria.model_validate_json(request.criteria), _animal_of(request, asker)
-    is_complete = await fills.is_complete(context.tx)  # the projection may catch up during the search
     search = Search(context.tx)
     other_names = [criteria.model_copy(update=name) for name in json.loads(request.other_names or "[]")]
     found = await search.under_names([criteria, *other_names], animal)
@@ -92,14 +91,14 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
         found = [*(replace(one, is_exact=False) for one in named if one.is_exact), *found]
     listed = {one.patient_id: one.shown(no) for no, one in enumerate(found[:LISTED_MAX], start=1)}
     outcome: AnswerOutcome = "choose" if listed else "no-data"
-    if not listed and not is_complete:  # "no fills" would be a dangerous answer
+    if not listed and not search.is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
     await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
     if outcome == "no-data":
         await count_review(context, asker, keys_without_fills(criteria) if animal is None else ())
         text = _ADVICE["no-data" if animal is None else "no-animal"]
         return await answer(context, request.request_id, outcome, text=text, criteria=criteria, animal=animal)
-    text = _ADVICE["pending" if listed and not is_complete else "many" if len(found) > LISTED_MAX else outcome]
+    text = _ADVICE["pending" if listed and not search.is_complete else "many" if len(found) > LISTED_MAX else outcome]
     return await answer(context, request.request_id, outcome, text=text, persons=tuple(listed.values()))
 
 

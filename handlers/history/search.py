@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Final
 
-from handlers.history.birth_dates import differ_in_birth_date, keys_to_compare
+from handlers.dispensing.patients_by_sound import sound_number
+from handlers.history.birth_dates import differ_in_birth_date, has_same_name, keys_to_compare
 from handlers.history.clues import clues_of
 from handlers.history.matching import (
     POINTS_MIN,
@@ -23,7 +24,7 @@ from handlers.history.matching import (
     street_of,
 )
 from handlers.names import generation_of, repaired, sounds_of
-from handlers.patient_keys import KEY_DIGITS, part_of, short_zip
+from handlers.patient_keys import KEY_DIGITS, Person, part_of, short_zip
 from handlers.reviews.namesakes import (
     Entry,
     animal_in,
@@ -34,7 +35,7 @@ from handlers.reviews.namesakes import (
     middle_words,
 )
 from handlers.reviews.persons import Known, entries_of, known_under
-from handlers.reviews.projection import identity_in
+from handlers.reviews.projection import identity_in, identity_of
 from messages.history import Animal, Criteria
 from messages.history_report import ListedPerson
 from store.contract import Row, Transaction
@@ -82,6 +83,8 @@ class Search:
     tx: Transaction
     known: dict[str, Known] = field(default_factory=dict)
     """The patients whose records were read, by id."""
+    is_complete: bool = True
+    """Whether all records were covered so far. If not, the patient may be missing from what was found."""
     _keys: set[str] = field(default_factory=set)
     _unread: dict[str, Sequence[Row]] = field(default_factory=dict)
     _complete_days: set[str] = field(default_factory=set)
@@ -89,6 +92,10 @@ class Search:
     _complete_keys: set[str] = field(default_factory=set)
     """The keys that were read after the newest records of their birth date."""
     _forms: dict[tuple[str, bool], set[Identity]] = field(default_factory=dict)
+    _alike: dict[str, set[Identity]] = field(default_factory=dict)
+    """The written forms in the newest records, by the sound of their names."""
+    _born_on: dict[str, str] = field(default_factory=dict)
+    """The birth date of each key among the candidates."""
 
     async def under_names(self, names: Sequence[Criteria], animal: Animal | None) -> list[Match]:
         """Return the persons or animals that fit any of these names, each with its best match."""
@@ -195,33 +202,63 @@ class Search:
     ) -> set[Identity]:
         """Return the written forms with this birth date or this sound, also those in the newest records."""
         await self._read_unread([born_on])  # first, because the projection may move on
+        alike = await self._unread_alike(last_name, first_name)
         found = await identities.candidates(
             self.tx, born_on=born_on, sounds=sounds_of(last_name, first_name), zip_code=zip_code, is_animal=animals
         )
-        new = (one for one in map(identity_in, self._unread[born_on]) if one.is_animal == animals)
-        self._forms[born_on, animals] = {*found, *new}
-        return self._forms[born_on, animals]
+        new = [*map(identity_in, self._unread[born_on])]
+        new += [one for one in alike if identities.is_near(one, born_on=born_on, zip_code=zip_code)]
+        forms = self._forms[born_on, animals] = {*found, *(one for one in new if one.is_animal == animals)}
+        self._born_on |= {one.patient_key: one.born_on for one in forms}
+        return forms
+
+    async def _unread_alike(self, last_name: str, first_name: str) -> set[Identity]:
+        """Return the written forms in the newest records whose names sound like these."""
+        sounds = sounds_of(last_name, first_name)
+        if sounds not in self._alike:
+            written = await fills.unread_patients(self.tx, sound_number(last_name, first_name))
+            self.is_complete &= written is not None
+            self._alike[sounds] = {
+                identity_of(Person._make(one)) for one in written or () if sounds_of(*one[:2]) == sounds
+            }
+        return self._alike[sounds]
 
     async def _read_unread(self, days: Iterable[str]) -> None:
         for day in sorted(set(days) - self._unread.keys()):
             found = await fills.unread(self.tx, [day], from_on=date.min, to_on=date.max)
             self._unread[day] = found.rows
+            self.is_complete &= found.complete_to is None
             if found.complete_to is None:
                 self._complete_days.add(day)
 
     async def _read(self, keys: Iterable[str]) -> None:
         if new := [key for key in dict.fromkeys(keys) if key not in self._keys][:_KEYS_MAX]:
             self._keys.update(new)
-            unread = [row for rows in self._unread.values() for row in rows]
-            for one in await known_under(self.tx, new, unread):
+            for one in await self._known_under(new):
                 self.known[one.patient_id] = one
                 if one.entries[0].row["patient_born_on"] in self._complete_days:
                     self._complete_keys.add(one.entries[0].key)
 
+    async def _known_under(self, keys: Collection[str]) -> list[Known]:
+        """Return the patients under these keys, with the newest records of all their birth dates."""
+        days = {self._born_on[key] for key in keys if key in self._born_on}
+        while True:
+            await self._read_unread(days)
+            found = await known_under(self.tx, keys, [row for rows in self._unread.values() for row in rows])
+            days = {entry.row["patient_born_on"] for one in found for entry in one.entries} - self._unread.keys()
+            if not days:
+                return found
+
     async def _read_other_birth_dates(self, own: Sequence[Entry]) -> None:
         """Add those who differ only in the birth date. Others of that name are dropped again: a parent would be named too."""
-        keys = [key for key in await keys_to_compare(self.tx, own) if key not in self._keys][:_KEYS_MAX]
-        read = await known_under(self.tx, keys)
+        unread: set[Identity] = set()
+        for form in _forms_of(own):
+            unread.update(
+                one for one in await self._unread_alike(form.last_name, form.first_name) if has_same_name(one, form)
+            )
+        self._born_on |= {one.patient_key: one.born_on for one in unread}
+        keys = [key for key in await keys_to_compare(self.tx, own, unread) if key not in self._keys][:_KEYS_MAX]
+        read = await self._known_under(keys)
         self.known = {one.patient_id: one for one in read if differ_in_birth_date(own, one.entries)} | self.known
 
     async def _read_related(self, forms: Collection[Identity], marks: set[str], *, animals: bool) -> None:

@@ -14,7 +14,7 @@ from types import MappingProxyType
 from typing import Final
 
 from handlers.context import HandlerContext, PrepareContext
-from handlers.dispensing.parsing import Run, runs_in
+from handlers.dispensing.parsing import Run, patients_in, runs_in
 from handlers.dispensing.register_checks import EXEMPT, LATE, RegisterChecks, Source, load_register_checks
 from handlers.outcomes import Outcome
 from handlers.policy import Policy
@@ -31,7 +31,7 @@ from messages.asap.values import NUMBER_MAX, Memo, Pharmacy, Record
 from messages.files.text import UTF_8
 from messages.import_ import ImportFills, RefusedRow
 from messages.record_layout import JSON_NAMES
-from store.dispensing import dispensations, registrants
+from store.dispensing import dispensations, registrants, unread_persons
 from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.extracts import IMPORTED, said_at_of
 from store.dispensing.registrants import registrant_of
@@ -62,6 +62,7 @@ class ReadFills:
     pharmacies: Sequence[Pharmacy]
     runs: Sequence[Run]
     refused: Sequence[RefusedRow]
+    patients: unread_persons.Packed = ()
 
 
 def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills:
@@ -70,7 +71,7 @@ def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills
     said_at = said_at_of(min(message.extracted_at or now, now))
     reader = _RowReader(message, rules)
     runs = runs_in(reader.records(), received_on=rules.today.isoformat(), created_at=said_at)
-    return ReadFills(said_at, reader.pharmacies, runs, reader.refused)
+    return ReadFills(said_at, reader.pharmacies, runs, reader.refused, patients_in(runs))
 
 
 class _RowReader:
@@ -185,6 +186,7 @@ async def _store(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
     exemptions = context.message.exemptions
     contents = [one for run in read.runs for one in _marked(run, checks, sources[run.pharmacy], exemptions)]
     stored = await dispensations.store_imported(context.tx, contents, now=context.now, seq=context.seq)
+    await unread_persons.add(context.tx, read.patients, seq=context.seq)
     named = [read.pharmacies[place] for place in sorted({run.pharmacy for run in read.runs})]
     await registrants.update(context.tx, [(registrant_of(one.fields), read.said_at, context.seq) for one in named])
     return Tally(stored, len(contents) - stored, list(read.refused)).done(context)

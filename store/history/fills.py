@@ -7,12 +7,17 @@ import sys
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
+from itertools import pairwise
 
 from store.contract import Row, Transaction, as_moment
+from store.dispensing import unread_persons
+from store.dispensing.unread_persons import Written
 from store.reviews.treatments import month_of, months
 
 UNREAD_MAX = 5000
-"""So many new records are searched by birth date for each report. This takes about ten milliseconds."""
+"""So many new records are read for a list of all patients. This takes about ten milliseconds."""
+SEARCHED_MAX = 25_000
+"""A search covers so many unread files, lists and imports of any size, and so many unread single records."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,9 +77,8 @@ async def of_dispenser(tx: Transaction, dispenser: str, *, from_on: date, to_on:
 
 
 async def is_complete(tx: Transaction) -> bool:
-    """Return whether a search covers all records. After a large file, some people may be missing for a while."""
-    *_, missing = await _unread_messages(tx)
-    return missing is None
+    """Return whether a search covers all records. It does not during a rebuild, or if the projection is very far behind."""
+    return (await _searched(tx)).missing is None
 
 
 async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date) -> Found:
@@ -84,25 +88,73 @@ async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to
 
     Call this before you read the tables of the projection. On PostgreSQL it may move on meanwhile, and both would lack a record.
     """
-    passed, upto, missing = await _unread_messages(tx)
+    period, rows = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}, list[Row]()
+    if born_on:
+        searched = await _searched(tx)
+        where, missing = {"seqs": json.dumps(searched.seqs), "spans": json.dumps(searched.spans)}, searched.missing
+        for day in sorted(set(born_on)) if searched.spans else ():
+            rows += await tx.rows("unread.born_on", born_on=day, **where, **period)
+    else:
+        passed, upto, missing = await _first_records(tx, await _progress(tx))
+        rows += await tx.rows("fills.unread", after=passed, upto=upto, **period)
     message = await tx.row("fills.received_at", seq=missing) if missing else None
-    complete_to = as_moment(message["received_at"]) if message else None
-    rows = await tx.rows(
-        "fills.unread",
-        after=passed,
-        upto=upto,
-        born_on=json.dumps(sorted(born_on)),
-        from_on=from_on.isoformat(),
-        to_on=to_on.isoformat(),
+    return Found(rows, as_moment(message["received_at"]) if message else None)
+
+
+async def unread_patients(tx: Transaction, sound: int) -> Sequence[Written] | None:
+    """Return patients in the records that the projection has not read yet: all whose names have this sound, and maybe others.
+
+    Return None if a search cannot cover them all. Call this before you read the tables of the projection, like ``unread``.
+    """
+    searched = await _searched(tx)
+    if searched.missing is not None:
+        return None
+    found = await unread_persons.of_sound(tx, searched.seqs, sound) if searched.seqs else []
+    rows = await tx.rows("unread.persons", spans=json.dumps(searched.spans)) if searched.spans else ()
+    return [*found, *map(tuple, rows)]
+
+
+@dataclass(frozen=True, slots=True)
+class _Searched:
+    """The unread messages that a search covers, and the first one that it leaves out.
+
+    The patients of ``seqs`` are in ``unread_persons``. All other messages lie in ``spans``, each with its first and last number.
+    """
+
+    seqs: Sequence[int] = ()
+    spans: Sequence[tuple[int, int]] = ()
+    missing: int | None = None
+
+
+async def _searched(tx: Transaction) -> _Searched:
+    progress = await _progress(tx)
+    if progress["late_seq"] is None and not progress["has_unread"]:
+        return _Searched(missing=progress["unkeyed_seq"])
+    seqs = await unread_persons.messages(tx, most=SEARCHED_MAX + 1)
+    late = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()
+    # The last span has no end, because on PostgreSQL a revision may give a record a newer message meanwhile.
+    ends = [progress["passed_seq"], *(seq for seq in seqs if seq > progress["passed_seq"]), sys.maxsize]
+    spans = [(seq, seq) for seq in late.difference(seqs)]
+    spans += [(before + 1, after - 1) for before, after in pairwise(ends) if after - before > 1]
+    if len(seqs) <= SEARCHED_MAX and not await tx.row("unread.beyond", spans=json.dumps(spans), most=SEARCHED_MAX):
+        return _Searched(seqs, spans, progress["unkeyed_seq"])
+    passed, upto, missing = await _first_records(tx, progress)
+    return _Searched((), [(passed + 1, upto)], missing)
+
+
+async def _first_records(tx: Transaction, progress: Row) -> tuple[int, int, int | None]:
+    """Return the messages after which and up to which the first unread records came, and the first message that is left out."""
+    passed, upto, missing = (
+        progress["passed_seq"],
+        progress["newest_seq"],
+        progress["unkeyed_seq"] or progress["late_seq"],
     )
-    return Found(rows, complete_to)
-
-
-async def _unread_messages(tx: Transaction) -> tuple[int, int, int | None]:
-    """Return the messages after which and up to which a search reads, and the first message that it leaves out."""
-    state = await tx.row("fills.unread_messages")
-    assert state is not None, "the migration makes the row"
-    passed, upto, missing = state
     if beyond := await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX):
         upto, missing = beyond["seq"] - 1, missing or beyond["seq"]
     return passed, upto, missing
+
+
+async def _progress(tx: Transaction) -> Row:
+    progress = await tx.row("fills.unread_messages")
+    assert progress is not None, "the migration makes the row"
+    return progress

@@ -40,6 +40,17 @@ async def candidates(
     return [Identity._make(row) for row in rows]
 
 
+def is_near(one: Identity, *, born_on: str, zip_code: str) -> bool:
+    """Tell whether ``candidates`` would return this written form for names of the same sound."""
+    return one.born_on[:4] == born_on[:4] or one.born_on[5:] == born_on[5:] or one.zip == zip_code
+
+
+def is_namesake(one: Identity, form: Identity) -> bool:
+    """Tell whether ``same_name`` would return this written form for a form of the same sound."""
+    is_written_so = (one.last_name, one.first_name) == (form.last_name, form.first_name)
+    return not one.is_animal and one.born_on != form.born_on and (one.zip == form.zip or is_written_so)
+
+
 async def same_name(tx: Transaction, one: Identity, *, sounds: str, most: int) -> Sequence[Identity]:
     """Return people of this name who were born on another day, those with this ZIP code first."""
     names = {"last_name": one.last_name, "first_name": one.first_name, "sounds": sounds}

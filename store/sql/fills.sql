@@ -48,30 +48,20 @@ ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
 
 -- name: unread_messages
 -- The last message that the projection has passed, the newest one, and the first that stored records after it was passed.
--- After an upgrade, the last column is the first message with records until all records have their present patient keys.
+-- After an upgrade, unkeyed_seq is the first message with records until all records have their present patient keys.
 SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
-    coalesce(
-        (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL),
-        (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done')
-    ) AS late_seq
+    (SELECT max(seq) FROM dispensations) > passed_seq AS has_unread,
+    (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
+    (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL) AS unkeyed_seq
 FROM projections WHERE name = 'treatments'
 
--- name: unread sqlite
--- Rule 90: The newest records of people with some birth dates, or of all. The projection has not read these records yet.
+-- name: unread
+-- Rule 90: The newest records of all people. The projection has not read these records yet.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
     patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
     product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
 FROM dispensations
 WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
-    AND (CAST(:born_on AS TEXT) = '[]' OR patient_born_on IN (SELECT value FROM json_each(:born_on)))
-
--- name: unread postgres
-SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
-    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
-    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
-FROM dispensations
-WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
-    AND (CAST(:born_on AS TEXT) = '[]' OR patient_born_on = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:born_on AS jsonb)))))
 
 -- name: received_at
 SELECT received_at FROM inbox WHERE seq = :seq

@@ -15,7 +15,7 @@ from tests.simulation.checks import Check
 from tests.simulation.sent import SentMessage
 from tests.simulation.story.cast import Cast
 
-RECORDS = frozenset({"dispensations", "dispensation_versions", "patient_identities"})
+RECORDS = frozenset({"dispensations", "dispensation_versions", "patient_identities", "unread_persons"})
 BODIES = frozenset({"dead_letters", "deferred"})
 WORDS = frozenset({"tickets", "ticket_history", "conduct_cases", "conduct_history", "patient_alerts"})
 """What people write in tickets, cases and alerts: stored, shown in the portal, and nowhere else (rules 27, 28)."""

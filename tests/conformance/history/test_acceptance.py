@@ -209,7 +209,8 @@ async def test_scenario_14(office: Office) -> None:
 async def test_an_unfinished_search_does_not_say_that_there_are_no_fills(
     office: Office, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """After a large file, the patient may be among the records that are not read yet (rule 81)."""
+    """If the projection stands still, the patient may be among the records that a search leaves out (rule 81)."""
+    monkeypatch.setattr("store.history.fills.SEARCHED_MAX", 2)
     monkeypatch.setattr("store.history.fills.UNREAD_MAX", 1)
     await office.fills("Kim", "Other", "1966-06-06", 3)
     answer = await office.ask("ADA", "Sam", "Newman", "1966-06-06")
@@ -228,7 +229,7 @@ async def test_rule_90_a_new_fill_is_shown_if_the_user_mistyped_the_birth_date(o
 
 
 async def test_rule_90_a_fill_whose_message_had_to_wait_is_never_denied(office: Office) -> None:
-    """The projection passed the message while it waited. Until it reads it again, the search says that it is not complete."""
+    """The projection passed the message while it waited. Until it reads it again, the search reads it itself."""
     message = envelope(record())
     seq = await office.store.write(lambda tx: receive(tx, message))
     await office.store.write(lambda tx: inbox.settle(tx, seq, "waiting", None, office.now))
@@ -236,6 +237,7 @@ async def test_rule_90_a_fill_whose_message_had_to_wait_is_never_denied(office: 
     assert (await office.ask("ADA", "Robin", "Example", "1980-01-01")).outcome == "no-data"
     await office.store.write(lambda tx: handle(tx, message, seq))
     await office.store.write(lambda tx: inbox.settle(tx, seq, "done", None, office.now))
-    assert (await office.ask("ADA", "Robin", "Example", "1980-01-01")).outcome == "error"
+    assert fills_of(await office.ask("ADA", "Robin", "Example", "1980-01-01")) == 1
+    assert (await office.ask("ADA", "Sam", "Newman", "1966-06-06")).outcome == "no-data"
     await office.read_all()
     assert fills_of(await office.ask("ADA", "Robin", "Example", "1980-01-01")) == 1

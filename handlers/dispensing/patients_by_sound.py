@@ -1,0 +1,36 @@
+"""Sort the patients of a submission by the sound of their names, so that a search finds them at once (rule 90)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+from zlib import crc32
+
+from handlers.names import sound_of, surname
+from messages.asap.values import Memo
+from store.dispensing.dispensations import Content
+from store.dispensing.unread_persons import Packed, Written, pack
+
+_PATIENT: Final = slice(Content._fields.index("patient_last_name"), Content._fields.index("species") + 1)
+
+
+def sound_number(last_name: str, first_name: str) -> int:
+    """Return a number that is equal for all names with the same ``sounds_of``."""
+    return _of_last_name(last_name) + _of_name(first_name)
+
+
+def patients_by_sound(runs: Iterable[Iterable[Content]]) -> Packed:
+    """Return the patients of some runs of records, as they are stored."""
+    of_last, of_first = Memo(_of_last_name), Memo(_of_name)
+    by_sound: dict[int, list[Written]] = {}
+    for written in dict.fromkeys(content[_PATIENT] for run in runs for content in run):
+        by_sound.setdefault(of_last[written[0]] + of_first[written[1]], []).append(written)
+    return pack(by_sound)
+
+
+def _of_last_name(name: str) -> int:
+    return _of_name(surname(name))
+
+
+def _of_name(name: str) -> int:
+    return crc32(sound_of(name).encode(errors="replace"))

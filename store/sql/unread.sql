@@ -1,0 +1,88 @@
+-- name: add
+INSERT INTO unread_persons (seq, upto_sound, persons) VALUES (:seq, :upto_sound, :persons)
+
+-- name: messages
+SELECT seq FROM unread_persons WHERE upto_sound = 8589934592 ORDER BY seq LIMIT :most
+
+-- name: of_sound sqlite
+-- One index search for each message. The pattern leaves out the rows that lack the sound.
+SELECT p.persons FROM json_each(:seqs) AS m CROSS JOIN unread_persons AS p
+WHERE p.seq = m.value AND p.persons LIKE :pattern
+    AND p.upto_sound = (SELECT min(upto_sound) FROM unread_persons WHERE seq = m.value AND upto_sound >= :sound)
+
+-- name: of_sound postgres
+SELECT p.persons FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS m(value)
+CROSS JOIN LATERAL (SELECT persons FROM unread_persons WHERE seq = CAST(m.value AS bigint) AND upto_sound >= :sound
+    ORDER BY upto_sound LIMIT 1) AS p
+WHERE p.persons LIKE :pattern
+
+-- name: forget_read
+DELETE FROM unread_persons WHERE seq IN (
+    SELECT p.seq FROM unread_persons AS p WHERE p.upto_sound = 8589934592
+        AND p.seq <= (SELECT passed_seq FROM projections WHERE name = 'treatments')
+        AND NOT EXISTS (SELECT 1 FROM projection_late AS l WHERE l.seq = p.seq))
+
+-- name: late
+-- The messages that stored records after the projection had passed them.
+SELECT l.seq FROM projection_late AS l WHERE (SELECT min(d.seq) FROM dispensations AS d WHERE d.seq = l.seq) IS NOT NULL
+
+-- name: beyond sqlite
+-- Returns a row if these spans of messages have more than so many records. A span is its first and its last message.
+SELECT d.seq FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
+WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1 LIMIT 1 OFFSET :most
+
+-- name: beyond postgres
+SELECT d.seq FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
+CROSS JOIN LATERAL (SELECT seq FROM dispensations
+    WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint) ORDER BY seq OFFSET 0) AS d
+LIMIT 1 OFFSET :most
+
+-- name: persons sqlite
+-- The patients in some spans of messages.
+SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species
+FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
+WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1 AND d.state = 'active'
+
+-- name: persons postgres
+SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species
+FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
+CROSS JOIN LATERAL (SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species
+    FROM dispensations WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint) AND state = 'active'
+    ORDER BY seq OFFSET 0) AS d
+
+-- name: born_on sqlite
+-- The records with a birth date: one index search for each of some messages, and a part of the index for each span.
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+FROM json_each(:seqs) AS m CROSS JOIN dispensations AS d
+WHERE d.seq = m.value AND patient_born_on = :born_on AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
+UNION ALL
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
+WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1
+    AND patient_born_on = :born_on AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
+
+-- name: born_on postgres
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS m(value)
+CROSS JOIN LATERAL (SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+    FROM dispensations WHERE seq = CAST(m.value AS bigint) AND patient_born_on = :born_on OFFSET 0) AS d
+WHERE state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
+UNION ALL
+SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
+CROSS JOIN LATERAL (SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
+    patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
+    product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
+    FROM dispensations WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
+        AND patient_born_on = :born_on OFFSET 0) AS d
+WHERE state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
