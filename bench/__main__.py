@@ -27,6 +27,7 @@ from bench.portal import portal
 from bench.stage import Stage
 from bench.switching import switching
 from bench.throttled import throttled
+from bench.waiting import waiting
 from workers.broker.declare import declare
 from workers.broker.management import Management, vhost_of
 from workers.broker.topology import plan
@@ -38,6 +39,7 @@ FIGURES: Mapping[str, Figure] = {
     "files": figures.files,
     "latency": figures.latency,
     "histories": histories,
+    "waiting": waiting,
     "portal": portal,
     "mails": mails,
     "throttled": throttled,
@@ -50,7 +52,7 @@ FIGURES: Mapping[str, Figure] = {
     "console": console,
     "switching": switching,
 }
-LONG = frozenset({"bodies", "console", "day", "growth", "switching", "throttled"})
+LONG = frozenset({"bodies", "console", "day", "growth", "switching", "throttled", "waiting"})
 QUICK = Size(
     records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
     console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8,

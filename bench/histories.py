@@ -71,12 +71,12 @@ class Site:
                 await asyncio.sleep(0.1)
 
     @asynccontextmanager
-    async def running(self, *processes: str) -> AsyncIterator[Publisher]:
+    async def running(self, *processes: str, **settings: str) -> AsyncIterator[Publisher]:
         """Run processes, each with its roles, and provide a portal. Its first questions warm up the worker."""
         with ExitStack() as stack:
             for roles in processes:
                 last = stack.enter_context(
-                    self.stage.process("bench.worker", self.where, *roles.split(), PMP_REPORT_KEYS=_KEYS)
+                    self.stage.process("bench.worker", self.where, *roles.split(), PMP_REPORT_KEYS=_KEYS, **settings)
                 )
             await self.stage.consumed(FILE_QUEUE, last)
             async with Publisher(self.stage.amqp_url, app_id="bench") as portal:

@@ -97,6 +97,11 @@ def _visits(file: int, records: int, people: int) -> list[tuple[int, str]]:
     return [(no, _prescriber(no, chance.randrange(2))) for no in chance.choices(range(people), k=records)]
 
 
+def patients_of(file: int, records: int) -> list[int]:
+    """Return the persons of the first records in a file of the whole state."""
+    return [no for no, _ in _visits(file, records, PEOPLE)]
+
+
 def state_file(file: int, records: int, now: datetime, people: int = PEOPLE) -> bytes:
     """Return a pharmacy's file of yesterday. It is the same for the same arguments."""
     made = made_at(now)
