@@ -33,4 +33,4 @@ def _of_last_name(name: str) -> int:
 
 
 def _of_name(name: str) -> int:
-    return crc32(sound_of(name).encode(errors="replace"))
+    return crc32(sound_of(name).encode(errors="replace")) >> 2  # The sum of two has 31 bits.

@@ -11,7 +11,7 @@ from typing import Final
 
 from store.contract import Transaction
 
-_LAST: Final = 2**33
+_LAST: Final = 2**31 - 1
 """Greater than the number of any sound. The migration and the statements have it, too."""
 _SOUNDS_A_ROW: Final = 24  # Such a row fits into a page, and PostgreSQL does not compress it.
 

@@ -4,11 +4,11 @@ CREATE INDEX dispensations_by_message_and_birth ON dispensations (seq, patient_b
 DROP INDEX dispensations_by_message;
 
 -- Rule 90: The patients of each file, list and import that the projection has not read yet, sorted by a number for the sound of
--- their names. A row holds the numbers up to upto_sound as JSON, and the last row of a message has 2 to the power of 33.
+-- their names. A row holds the numbers up to upto_sound as JSON, and the last row of a message has the greatest one.
 CREATE TABLE unread_persons (
     seq BIGINT NOT NULL,
     upto_sound BIGINT NOT NULL,
     persons TEXT NOT NULL,
     PRIMARY KEY (seq, upto_sound)
 );
-CREATE INDEX unread_persons_messages ON unread_persons (seq) WHERE upto_sound = 8589934592;
+CREATE INDEX unread_persons_messages ON unread_persons (seq) WHERE upto_sound = 2147483647;

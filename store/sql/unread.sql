@@ -2,7 +2,7 @@
 INSERT INTO unread_persons (seq, upto_sound, persons) VALUES (:seq, :upto_sound, :persons)
 
 -- name: messages
-SELECT seq FROM unread_persons WHERE upto_sound = 8589934592 ORDER BY seq LIMIT :most
+SELECT seq FROM unread_persons WHERE upto_sound = 2147483647 ORDER BY seq LIMIT :most
 
 -- name: of_sound sqlite
 -- One index search for each message. The pattern leaves out the rows that lack the sound.
@@ -18,7 +18,7 @@ WHERE p.persons LIKE :pattern
 
 -- name: forget_read
 DELETE FROM unread_persons WHERE seq IN (
-    SELECT p.seq FROM unread_persons AS p WHERE p.upto_sound = 8589934592
+    SELECT p.seq FROM unread_persons AS p WHERE p.upto_sound = 2147483647
         AND p.seq <= (SELECT passed_seq FROM projections WHERE name = 'treatments')
         AND NOT EXISTS (SELECT 1 FROM projection_late AS l WHERE l.seq = p.seq))
 

@@ -31,7 +31,8 @@ BOUNDED = {
     "only staff roles are asked for": "addresses.of_role:accounts",
     "the ids that begin with one patient's key": "releases.of_keys:history_releases sharing.merged:patient_aliases "
     "sharing.standing:clinical_alerts sharing.standing:patient_aliases sharing.standing:treatments",
-    "what the projection has not reached, up to a limit": "fills.unread:dispensations",
+    "what the projection has not reached, up to a limit": "fills.unread:dispensations unread.beyond:dispensations "
+    "unread.born_on:dispensations unread.persons:dispensations",
     "the states of open registrations": "lists_registrations.waiting:registrations",
     "stops at the first row, or reads none": "inbox.claim:deferred patients.decide:patient_aliases",
     "the few messages that reused an id": "overview.messages:dead_letters",
@@ -49,7 +50,7 @@ JOBS = {
     "outbox.listed submissions.listed",
     "the relay": "deferred.lease deferred.overdue deferred.postpone",
     "the projection": "clues.records proposals.shared_prescriptions rekeying.records stream.changed stream.late stream.reviews "
-    "stream.without_effect treatments.drop_month treatments.drop_unfounded treatments.next_untreated",
+    "stream.without_effect treatments.drop_month treatments.drop_unfounded treatments.next_untreated unread.forget_read",
     "sweeps": "accounts.passwords_expiring alerts.noticed credentials.lapsed_unnoticed credentials.lapsing_on "
     "credentials.unregistered dead_letters.unauthorised delegates.rosters_unconfirmed dispensers.behind invitations.count_on "
     "invitations.forget_waiting invitations.in_line invitations.line_up invitations.waiting standing.over "
