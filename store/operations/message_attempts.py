@@ -73,7 +73,7 @@ def _is_plain(message: Row, letters: Sequence[Row]) -> bool:
     """Return whether no attempt left the message waiting. If one did and the log lacks it, an older process ran beside us."""
     if letters:
         return all(letter["attempts"] <= 1 for letter in letters)
-    return bool(message["state"] != "waiting" and message["settled_at"] == message["received_at"])
+    return bool(message["state"] != "waiting")
 
 
 def _logged(row: Row) -> PastAttempt:

@@ -15,7 +15,7 @@ from store.messaging import outbox
 from store.messaging.outbox import Channel
 from store.operations.message_history import addressee
 from store.operations.overview import OutboxCount
-from workers.operator_actions import NEVER_SEND, SEND_AGAIN
+from workers.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
 from workers.web.console import shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit
@@ -108,8 +108,6 @@ async def _try_now(visit: Visit) -> Response:
     decision = visit.decision()
     if decision is None:
         return visit.refuse("/outgoing")
-    number = await visit.site.store.write(
-        lambda tx: outbox.hurry(tx, operator=decision.operator, why=decision.why, now=decision.now())
-    )
+    number = await hurry_mails(visit.site.store, decision)
     said = f"{shown.counted(number, 'e-mail')} will be tried now." if number else "No e-mail waits for a later attempt."
     return visit.go("/outgoing", said)
