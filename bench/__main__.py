@@ -23,6 +23,7 @@ from bench.growth import growth
 from bench.histories import histories
 from bench.load import FILE_QUEUE, RECORD_QUEUE
 from bench.mails import mails
+from bench.own import own
 from bench.portal import portal
 from bench.stage import Stage
 from bench.switching import switching
@@ -49,10 +50,11 @@ FIGURES: Mapping[str, Figure] = {
     "sweeps": figures.sweeps,
     "day": day,
     "growth": growth,
+    "own": own,
     "console": console,
     "switching": switching,
 }
-LONG = frozenset({"bodies", "console", "day", "growth", "switching", "throttled", "waiting"})
+LONG = frozenset({"bodies", "console", "day", "growth", "own", "switching", "throttled", "waiting"})
 QUICK = Size(
     records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
     console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8,

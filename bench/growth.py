@@ -70,7 +70,7 @@ async def growth(stage: Stage, size: Size) -> list[Row]:
 
 
 @asynccontextmanager
-async def _site(stage: Stage, server: str | None, name: str) -> AsyncIterator[Site]:
+async def temporary_site(stage: Stage, server: str | None, name: str) -> AsyncIterator[Site]:
     """Provide a new store on this PostgreSQL server, or else on SQLite. Delete it at the end."""
     async with AsyncExitStack() as stack:
         if server:
@@ -84,7 +84,7 @@ async def _site(stage: Stage, server: str | None, name: str) -> AsyncIterator[Si
 
 async def _grow(stage: Stage, server: str | None, sizes: list[int], size: Size) -> Results:
     results = {}
-    async with _site(stage, server, "growth") as site:
+    async with temporary_site(stage, server, "growth") as site:
         for fills in sizes:
             await _load(site, fills)
             print(f"{'PostgreSQL' if server else 'SQLite'}, {fills:,} fills", flush=True)
@@ -120,7 +120,7 @@ async def _compare(large: Site, server: str | None, rounds: int) -> None:
     async with AsyncExitStack() as stack:
         smalls = []
         for number in range(rounds):  # All are loaded first, because that ends with a checkpoint of the whole server.
-            smalls.append(await stack.enter_async_context(_site(large.stage, server, f"small_{number}")))
+            smalls.append(await stack.enter_async_context(temporary_site(large.stage, server, f"small_{number}")))
             await _load(smalls[-1], _SIZES[0])
         for number, small in enumerate(smalls, 1):
             for site in (small, large):
