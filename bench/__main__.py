@@ -11,10 +11,10 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-import aio_pika
 import structlog
 
 from bench import figures
+from bench.backlog import backlog
 from bench.console import console
 from bench.day import day
 from bench.entrance import entrance
@@ -38,6 +38,7 @@ Figure = Callable[[Stage, Size], Awaitable[list[Row]]]
 FIGURES: Mapping[str, Figure] = {
     "records": figures.records,
     "files": figures.files,
+    "backlog": backlog,
     "latency": figures.latency,
     "histories": histories,
     "waiting": waiting,
@@ -54,10 +55,10 @@ FIGURES: Mapping[str, Figure] = {
     "console": console,
     "switching": switching,
 }
-LONG = frozenset({"bodies", "console", "day", "growth", "own", "switching", "throttled", "waiting"})
+LONG = frozenset({"backlog", "bodies", "console", "day", "growth", "own", "switching", "throttled", "waiting"})
 QUICK = Size(
     records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
-    console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8,
+    console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8, backlog_files=40,
     mails=4_000, entrance_seconds=5, switching_fills=100_000, switching_accounts=1_000,
 )  # fmt: skip
 
@@ -69,6 +70,7 @@ def main() -> None:
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
     parser.add_argument("--projected", action="store_true", help="files: the scheduler also computes treatments")
+    parser.add_argument("--other", default="", help="backlog: a folder with another version, to compare the memory")
     asked = parser.parse_args()
     names = asked.only or [name for name in FIGURES if name not in LONG]
     size = QUICK if asked.quick else Size()
@@ -76,6 +78,7 @@ def main() -> None:
         size,
         rounds=asked.rounds or size.rounds,
         projected=asked.projected,
+        other=asked.other,
         growth_rows=asked.growth_rows or size.growth_rows,
     )
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.WARNING))
@@ -89,18 +92,10 @@ async def _measured(broker: Broker, folder: Path, names: list[str], size: Size) 
     await declare(broker.amqp_url, management, plan())
     stage = Stage(broker.amqp_url, broker.management_url or "", folder)
     for name in names:
-        await _purged(broker.amqp_url)
+        for queue in (RECORD_QUEUE, FILE_QUEUE):  # an earlier figure may have left messages
+            await stage.purge(queue)
         for what, figure, comparison in await FIGURES[name](stage, size):
             print(f"{what:<62} {figure:>14}  {comparison}", flush=True)
-
-
-async def _purged(amqp_url: str) -> None:
-    """Remove what an earlier figure left in the queues."""
-    connection = await aio_pika.connect(amqp_url)
-    async with connection:
-        channel = await connection.channel()
-        for queue in (RECORD_QUEUE, FILE_QUEUE):
-            await (await channel.get_queue(queue)).purge()
 
 
 if __name__ == "__main__":

@@ -50,6 +50,9 @@ class Size:
     switching_fills: int = 1_000_000
     switching_accounts: int = 30_000
     switching_pharmacies: int = 1_500
+    backlog_files: int = 200
+    other: str = ""
+    """A folder with another version of this project."""
     projected: bool = False
     """Whether the projection runs during ``files``."""
 

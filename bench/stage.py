@@ -98,6 +98,13 @@ class Stage:
             found = await channel.declare_queue(queue, passive=True)
             return found.declaration_result.message_count or 0
 
+    async def purge(self, queue: str) -> None:
+        """Remove the messages that wait in the queue."""
+        connection = await aio_pika.connect(self.amqp_url)
+        async with connection:
+            channel = await connection.channel()
+            await (await channel.get_queue(queue)).purge()
+
     async def consumed(self, queue: str, process: subprocess.Popen[bytes]) -> None:
         """Return whether the queue has a consumer."""
         connection = await aio_pika.connect(self.amqp_url)

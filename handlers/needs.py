@@ -58,6 +58,7 @@ SILENT: Final = timedelta(minutes=2)
 """Processes write every 30 seconds. After four missed times they count as gone."""
 _NOT_SENT_MAX = timedelta(minutes=10)
 _RETRY_LATE = timedelta(minutes=5)
+_BACKLOG_LATE = timedelta(minutes=30)
 _DAILY_LATE, _INTERVAL_LATE = timedelta(minutes=60), timedelta(minutes=10)
 _MANY: Final = 20
 _GREYLISTED_MAX: Final = 5
@@ -161,6 +162,15 @@ def _retries_overdue(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
     if since is not None and status.seen_at - since > _RETRY_LATE and all(one.part != "waiting" for one in pauses):
         text = f"Waiting messages are {age(since, status.seen_at)} late"
         yield Need("retries_overdue", "now", text, "Relays run retries and replays. Does one run?", "pmp relay")
+
+
+def _backlog_late(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
+    are_paused = {one.part for one in pauses}
+    waiting = [one for one in status.backlog if one.queue not in are_paused]
+    if waiting and status.seen_at - waiting[0].oldest_at > _BACKLOG_LATE:
+        number, oldest = counted(sum(one.count for one in waiting), "report"), age(waiting[0].oldest_at, status.seen_at)
+        text = f"Received, but not processed: {number}, the oldest for {oldest}"
+        yield Need("backlog_late", "today", text, "Histories lack their records. Is the number falling?", "pmp status")
 
 
 def late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Sequence[str]:
@@ -300,7 +310,7 @@ def _recovery(findings: Sequence[journal.Finding]) -> Iterator[Need]:
 
 CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[Need]], ...] = (
     _intake, _nobody_consumes, _failures, _not_sent, _retries_overdue, _sweep_missed, _part_fails, _proof_failed,
-    _mail_held, _paused, _uploads,
+    _mail_held, _paused, _uploads, _backlog_late,
 )  # fmt: skip
 
 

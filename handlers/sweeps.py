@@ -60,6 +60,8 @@ class Sweep:
     is_for_staff: bool = False
     catches_up: bool = False
     """Whether it also sends the notices of missed days. A run that was cut off is no missed day, so it is finished first."""
+    waits_for_reports: bool = False
+    """Whether it is due only when the pharmacies' reports that arrived before its hour are processed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,9 +90,13 @@ class ChoreSweep:
 AnySweep = Sweep | IntervalSweep | ChoreSweep
 
 
-def daily(at: str, *, is_for_staff: bool = False, catches_up: bool = False) -> Callable[[Notices], Sweep]:
+def daily(
+    at: str, *, is_for_staff: bool = False, catches_up: bool = False, waits_for_reports: bool = False
+) -> Callable[[Notices], Sweep]:
     """Run the function once a day at this time, in the programme's time zone."""
-    return lambda notices: Sweep(notices.__name__, time.fromisoformat(at), notices, is_for_staff, catches_up)
+    return lambda notices: Sweep(
+        notices.__name__, time.fromisoformat(at), notices, is_for_staff, catches_up, waits_for_reports
+    )
 
 
 def every(*, minutes: int, is_for_staff: bool = False) -> Callable[[Notices], IntervalSweep]:

@@ -37,8 +37,11 @@ from workers.consuming.notes import NotedStore, NoteWriter
 from workers.consuming.pauses import LOOK_SECONDS, Pauses
 from workers.consuming.preparing_threads import PreparingThreads
 from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery, Quarantine
+from workers.consuming.quarantine import Delivery, Quarantine, deliveries_of
 from workers.consuming.queue_consumer import ConsumerSettings, Handle, QueueConsumer
+from workers.consuming.reception import Reception
+from workers.consuming.report_consumer import ReportConsumer
+from workers.consuming.turns import LEASE_SECONDS, Turns
 from workers.factory import management_of, now, open_store, programme_of, renderer_of, transport_of, use_patient_secret
 from workers.key_uses import warn_of_missing_keys
 from workers.runtime.heartbeat import BEAT_SECONDS, Heartbeat
@@ -62,6 +65,10 @@ ROLES: tuple[Role, ...] = ("worker", "relay", "scheduler", "web")
 _Serve = Callable[..., Coroutine[None, None, None]]
 """``run_until_stopped`` with the signals of this process."""
 _BULK = frozenset({FILES, "pmp.import"})
+_REPORTS = frozenset({FILES, "pmp.dispensation"})
+"""The queues whose senders take turns."""
+_STORED_AT_ONCE_BYTES = 4 * 1024 * 1024
+"""Files go into the backlog in larger batches than they are processed in, so that the queue is emptied first."""
 _SLOW = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
 _SLOW_PREFETCH = 16
 """For files, passwords and histories: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s. So answers
@@ -116,6 +123,9 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         await pauses.run_once()
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
         tasks.append(asyncio.create_task(serve("pauses", pauses.run_once, wake_signal=None, poll_seconds=LOOK_SECONDS)))
+        for one in consumers:
+            if isinstance(one, ReportConsumer):
+                tasks.append(asyncio.create_task(serve(f"mark of {one.queue}", one.mark, wake_signal=None)))
         if "worker" in roles:
             tasks.append(asyncio.create_task(_check_intake(settings, failures, serve, stopping)))
         if notes.is_on is not False:
@@ -196,12 +206,20 @@ def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -
 
     quarantine = Quarantine(processor, limit=watchdog.limit)
 
-    async def handle(batch: Sequence[Delivered]) -> None:
-        await quarantine.process([Delivery(to_envelope(one), one.redelivered) for one in batch])
-
-    async def handle_bulk(batch: Sequence[Delivered]) -> None:
+    async def process_as_bulk(deliveries: Sequence[Delivery]) -> None:
         with bulk_work():
-            await handle(batch)
+            await quarantine.process(deliveries)
+
+    def consumer_of(limits: ConsumerSettings) -> QueueConsumer:
+        queue = limits.queue
+        process = process_as_bulk if queue in _BULK else quarantine.process
+        if queue not in _REPORTS:
+            return QueueConsumer(url, limits, lambda batch: process(deliveries_of(batch)), failures)
+        turns = Turns(quarantine, queue, limits.batch_max, min(settings.lease_seconds, LEASE_SECONDS))
+        if queue == FILES:
+            limits = replace(limits, batch_bytes=_STORED_AT_ONCE_BYTES)
+        reception = Reception(processor, queue, process)
+        return ReportConsumer(url, limits, reception, turns, failures, reads_alone=queue == FILES)
 
     def store_as(dead: Dead) -> Handle:
         async def handle_dead(batch: Sequence[Delivered]) -> None:
@@ -215,10 +233,7 @@ def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -
         "", settings.prefetch, body_bytes_max=lambda said, key: processor.limits.body_bytes_max(kind_of(said, key))
     )
     slow = replace(limited, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)
-    consumers = []
-    for queue in queues:
-        of_queue = replace(slow if queue in _SLOW else limited, queue=queue)
-        consumers.append(QueueConsumer(url, of_queue, handle_bulk if queue in _BULK else handle, failures))
+    consumers = [consumer_of(replace(slow if queue in _SLOW else limited, queue=queue)) for queue in queues]
     given_up = Reason("delivery_limit", "The worker stopped too often while it handled this message.")
     text = "No queue accepts messages of this kind (property type, routing key)."
     unrouted = Reason("unknown_kind", text, "type", is_senders_mistake=True)

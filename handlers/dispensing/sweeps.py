@@ -73,7 +73,7 @@ def _remind(
     )
 
 
-@daily("08:00")
+@daily("08:00", waits_for_reports=True)
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     """E-mail overdue dispensers on the first, third and fifth business day (rule 42)."""
     policy = context.policy

@@ -26,6 +26,7 @@ from handlers.reviews.supply import Supply, daily_mme
 from messages.history import Criteria, Period
 from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
 from store.contract import Row, Transaction
+from store.operations import unprocessed
 
 __all__ = ["NOTICES", "PAYMENTS", "Registrant", "ReportRequest", "build_report", "list_fills"]
 
@@ -179,6 +180,8 @@ async def list_fills(
         fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
         for no, one in enumerate(found, start=1)
     )
+    if (received_at := await unprocessed.oldest_at(tx)) is not None:  # A file in the backlog may have further fills.
+        complete_to = min(received_at, complete_to or now)
     doubts = cautions.about_fills(fills, is_pending=complete_to is not None) + cautions.about_animals(found)
     doubts += cautions.about_switch(policy.first_day, today)
     return HistoryReport(

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Row, Transaction, as_moment
+from store.operations import unprocessed
 from store.operations.message_attempts import PastAttempt, attempts_of
 
 
@@ -45,6 +46,19 @@ async def trace(tx: Transaction, reference: str, *, most: int = 20) -> tuple[Mes
     found = await tx.rows("overview.messages", message_id=reference)
     found = found or await tx.rows("overview.messages_about", reference=reference, most=most)
     return tuple([await story(tx, row) for row in found])
+
+
+async def in_backlog(tx: Transaction, message_id: str) -> tuple[MessageHistory, ...]:
+    """Return the messages with this id that wait for their sender's turn. They have no number yet, so ``seq`` is 0."""
+    found = []
+    for one in await unprocessed.with_id(tx, message_id):
+        text = (
+            f"{one.kind}, {one.body_bytes} bytes, from {one.sender}. Not processed yet: it is in the backlog. "
+            f"Earlier messages of this sender: {one.ahead:,}. Attempts begun: {one.attempts}."
+        )
+        events = (Event(one.received_at, "received", text),)
+        found.append(MessageHistory(0, one.sender, one.message_id, one.kind, "waiting", 0, events))
+    return tuple(found)
 
 
 async def get(tx: Transaction, seq: int) -> Row | None:

@@ -10,11 +10,12 @@ from types import MappingProxyType
 
 from store.contract import Row, Transaction, as_moment, as_text
 from store.fields import read
-from store.operations import effects, failures, flow, proofs, retention
+from store.operations import effects, failures, flow, proofs, retention, unprocessed
 from store.operations.audit import Keys
 from store.operations.failures import Failure
 from store.operations.flow import Passed, Process
 from store.operations.proofs import Proof
+from store.operations.unprocessed import SenderBacklog
 
 STATES = ("done", "refused", "waiting", "dead", "discarded")
 
@@ -92,6 +93,8 @@ class Status:
     troubles: tuple[Failure, ...]
     processes: tuple[Process, ...]
     proof: Proof | None
+    backlog: tuple[SenderBacklog, ...] = ()
+    """What is received and waits for its sender's turn. The sender with the oldest message comes first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +135,8 @@ class Reconciliation:
     offences: tuple[Violation, ...]
     retired: int = 0
     """Old messages that were deleted from the inbox."""
+    backlog: int = 0
+    """Messages that wait for their sender's turn. They are not in the inbox yet."""
 
     @property
     def taken(self) -> int:
@@ -165,6 +170,7 @@ _VIOLATIONS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "letter_orphan": ("dead letter", "belongs to a message that is not in the inbox"),
         "discarded_without_letter": ("message", "is discarded, but no dead letter says by whom and why"),
         "outbox_orphan": ("outgoing message", "belongs to a message that is not in the inbox"),
+        "backlog_without_body": ("stored message", "waits for its turn, but its body is missing"),
         "not_in_trail": ("message", "is finished, but the audit trail does not mention it"),
         "only_in_trail": ("message", "is in the audit trail, but not in the database"),
         "only_in_trail_refused": ("message", "was refused and is in the audit trail, but not in the database"),
@@ -202,6 +208,7 @@ async def status(tx: Transaction, now: datetime) -> Status:
         troubles=tuple(await failures.current(tx, after=now - DAY)),
         processes=tuple(await flow.processes(tx, since=now - DAY)),
         proof=await proofs.last(tx),
+        backlog=tuple(await unprocessed.senders(tx)),
     )
 
 
@@ -274,6 +281,7 @@ async def reconcile(tx: Transaction, keys: Keys | None = None, *, places_max: in
         open_dead_letters=letters.get("open", 0),
         offences=tuple(offences),
         retired=sum(retired.values()),
+        backlog=sum(one.count for one in await unprocessed.senders(tx)),
     )
 
 

@@ -134,6 +134,9 @@ SELECT rule, subject, message_id, number FROM (
         SELECT 'outbox_orphan', o.no, '' FROM outbox o
         WHERE o.seq IS NOT NULL AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.seq = o.seq)
             AND NOT EXISTS (SELECT 1 FROM origins k WHERE k.seq = o.seq)
+        UNION ALL
+        SELECT 'backlog_without_body', b.no, b.message_id FROM backlog b
+        WHERE NOT EXISTS (SELECT 1 FROM backlog_bodies o WHERE o.no = b.no)
     ) AS broken
 ) AS ranked WHERE place <= :most ORDER BY rule, subject
 

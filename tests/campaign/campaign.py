@@ -6,7 +6,7 @@ import asyncio
 import json
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -40,6 +40,7 @@ class Campaign:
     say: Callable[[str], None]
     recovery: Recovery | None = None
     """None at a site without a journal."""
+    gateways: Sequence[Portal] = ()
     recoveries: int = 0
     rounds: list[Round] = field(default_factory=list)
     waits: list[float] = field(default_factory=list)
@@ -51,7 +52,7 @@ class Campaign:
 
     async def prepare(self) -> None:
         """Register the pharmacy whose records the rounds send."""
-        body = json.dumps(PHARMACY | {"submitters": [self.portal.user]}).encode()
+        body = json.dumps(PHARMACY | {"submitters": [self.portal.user, *self.site.gateways]}).encode()
         first = Round(
             0, [Sending("0-1", "dispenser.registered", body, ("message 0-1 done", "answer accepted for 0-1"), 0.0)]
         )
@@ -120,6 +121,7 @@ class Campaign:
             f"After the faults everything had happened within {median(self.waits):.1f} s (median), {max(self.waits):.0f} s "
             f"(longest), {late} times later than {LATE_SECONDS:.0f} s. {repeated} e-mails came again under their Message-ID."
         )
+        self.say(f"Senders had {await self.checker.turns():,} turns in the backlog.")
         self.say(f"{self.recoveries:,} rounds ended with a recovery." if self.recovery else "The site had no journal.")
         seeds = sorted({*self.failed, *self.badly_recovered})
         self.say(f"DIFFERENT: seeds {seeds}" if seeds else "Nothing was lost, and nothing happened twice.")
@@ -133,7 +135,7 @@ class Campaign:
     async def _play(self, round_: Round) -> None:
         async def publish(one: Sending) -> None:
             await asyncio.sleep(one.at)
-            await self.portal.publish(one)
+            await (self.portal if one.gateway is None else self.gateways[one.gateway]).publish(one)
 
         await asyncio.gather(*(strike(self.site, one) for one in round_.faults), *map(publish, round_.sendings))
 
@@ -180,16 +182,28 @@ async def campaign(
     """Provide a campaign on this site. Its portal listens while the block runs."""
     base = site.base
     portal = Portal(through(site.portal_line, base.amqp_url, heartbeat=5), base.amqp_url, base.user)
-    listening = asyncio.create_task(portal.listen())
-    checker = Checker(base.store, portal, site.sink)
+    gateways = [
+        Portal(
+            through(site.portal_line, url, heartbeat=5),
+            url,
+            user,
+            portal.confirmed,
+            portal.received,
+            hears_events=False,
+        )
+        for user, url in site.gateways.items()
+    ]
+    listening = [asyncio.create_task(one.listen()) for one in (portal, *gateways)]
+    checker = Checker(base.store, portal, site.sink, [base.user, *site.gateways])
     recovery = Recovery(site) if has_journal else None
     try:
-        made = Campaign(site, portal, checker, say, recovery)
+        made = Campaign(site, portal, checker, say, recovery, gateways)
         await made.prepare()
         yield made
     finally:
-        listening.cancel()
-        await portal.close()
+        for task, one in zip(listening, (portal, *gateways), strict=True):
+            task.cancel()
+            await one.close()
         await checker.close()
         if recovery is not None:
             await recovery.close()

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import sqlite3
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -20,7 +20,7 @@ from tests.campaign.plan import Round, Sending
 from tests.campaign.portal import Portal
 from tests.helpers.mail_sink import MailSink
 
-_OURS = "SELECT seq FROM inbox WHERE sender = '{user}' AND message_id BETWEEN '{seed}-' AND '{seed}-~'"
+_OURS = "SELECT seq FROM inbox WHERE sender IN ({users}) AND message_id BETWEEN '{seed}-' AND '{seed}-~'"
 _EFFECTS = f"""
 SELECT 'message ' || message_id || ' ' || state FROM inbox WHERE seq IN ({_OURS})
 UNION ALL SELECT 'ticket ' || t.ticket_id || ' ' || h.act FROM tickets t JOIN ticket_history h ON h.ticket_no = t.no
@@ -33,6 +33,7 @@ SELECT due, is_leased FROM (
     SELECT CASE WHEN state = 'due' THEN due_at ELSE leased_until END AS due, state <> 'due' AS is_leased
         FROM outbox WHERE seq IN ({_OURS}) AND state IN ('due', 'claimed', 'handed_over')
     UNION ALL SELECT coalesce(leased_until, due_at), leased_until IS NOT NULL FROM deferred WHERE seq IN ({_OURS})
+    UNION ALL SELECT coalesce(leased_until, received_at), true FROM backlog
 ) AS waiting
 """
 
@@ -51,6 +52,7 @@ class Checker:
     store: str
     portal: Portal
     sink: MailSink
+    senders: Sequence[str]
     _connection: asyncpg.Connection[Any] | None = None
     _mails_read: int = 0
     _mails: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
@@ -78,6 +80,10 @@ class Checker:
         later = [due for due, _ in waiting if due > now]
         return min(later, default=None), len(later) < len(waiting) or any(leased for _, leased in waiting)
 
+    async def turns(self) -> int:
+        """Return how often stored messages were leased."""
+        return int((await self._rows("SELECT coalesce(max(turn), 0) FROM backlog_turns", 0))[0][0])
+
     async def close(self) -> None:
         """Close the connection to PostgreSQL."""
         if self._connection is not None:
@@ -91,7 +97,7 @@ class Checker:
             self._mails[f"e-mail {name} to {mail.recipient.partition('@')[0]}"][mail.message_id] += 1
 
     async def _rows(self, query: str, seed: int) -> list[Any]:
-        query = query.format(seed=seed, user=self.portal.user)
+        query = query.format(seed=seed, users=", ".join(f"'{user}'" for user in self.senders))
         if self.store.startswith("postgres"):
             if self._connection is None or self._connection.is_closed():
                 self._connection = await asyncpg.connect(self.store)

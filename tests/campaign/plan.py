@@ -1,6 +1,6 @@
 """Plan one round from its seed: the messages of a portal, and the faults that strike meanwhile.
 
-The bodies are plain JSON. Nothing here uses the code that handles them.
+The bodies are plain JSON and ASAP. Nothing here uses the code that handles them.
 """
 
 from __future__ import annotations
@@ -9,10 +9,16 @@ import gzip
 import json
 import random
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from typing import Any
 
-JSON = "application/json"
+from tests.helpers.asap_writer import Dispensing, write_transaction
+
+JSON, ASAP = "application/json", "text/x-asap"
+FILE = "dispensation.file_submitted"
+GATEWAYS = 3
+"""How many further senders there are. They send files."""
 TWO_CONTENTS = "one id with two contents"
 SECONDS = 2.0
 """How long the portal publishes. The faults begin in this time."""
@@ -29,6 +35,8 @@ class Sending:
     at: float
     """The seconds from the beginning of the round."""
     encoding: str | None = None
+    gateway: int | None = None
+    """The gateway that sends it instead of the portal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +76,8 @@ def plan(seed: int, weights: dict[str, float]) -> Round:
         (name,) = chance.choices(list(weights), list(weights.values()))
         at, seconds = chance.uniform(0, SECONDS), chance.choice([0.1, 0.3, 1.0, 2.0])
         made.faults.append(Fault(name, at, seconds, chance.random()))
+    for gateway in range(GATEWAYS):
+        write.files(gateway, chance.randint(8, 20) if gateway == 0 else chance.randint(1, 4))
     made.sendings.sort(key=lambda one: one.at)
     return made
 
@@ -82,6 +92,16 @@ HOSTILE: tuple[tuple[str, bytes, str | None], ...] = (
     ("unheard.of", b"\xff" * 5_000, None),
     ("dispensation.records_submitted", b'{"records": [' + b"{}," * 2_000 + b"{}]}", None),
 )
+
+
+_MADE_AT = datetime(2026, 11, 24, 13, 0, tzinfo=UTC)
+_PHARMACY = {"PHA01": "1234567893", "PHA02": "0700004", "PHA03": "AB1234563", "PHA04": "EXAMPLE PHARMACY"}
+_DISPENSED = {
+    "PAT07": "EXAMPLE", "PAT08": "ROBIN", "PAT12": "1 EXAMPLE ST", "PAT14": "HARTFORD", "PAT15": "CT", "PAT16": "06103",
+    "PAT18": "19800131", "PAT19": "F", "PAT20": "01", "DSP01": "00", "DSP03": "20261120", "DSP04": "0", "DSP05": "20261121",
+    "DSP06": "0", "DSP07": "01", "DSP08": "00093005801", "DSP09": "30", "DSP10": "10", "DSP11": "01", "DSP12": "05",
+    "DSP13": "00", "DSP16": "04", "PRE01": "1234567893", "PRE02": "AB1234563", "PRE05": "PRESCRIBER", "PRE06": "SAM",
+}  # fmt: skip
 
 
 @dataclass(slots=True)
@@ -141,6 +161,23 @@ class _Writer:
             name, "dispensation.records_submitted", content, f"message {name} done", f"answer accepted for {name}",
             *(f"record {number}" for number in numbers),
         )  # fmt: skip
+
+    def files(self, gateway: int, number: int) -> None:
+        """Send files at one moment, so that they form a backlog. Some come twice, and some are large."""
+        at = self.chance.uniform(0, SECONDS)
+        for _ in range(number):
+            name = self.next_name()
+            numbers = [f"{name}.{place}" for place in range(self.chance.choice([1, 5, 40]))]
+            records = [Dispensing(_DISPENSED | {"DSP02": one}) for one in numbers]
+            body = write_transaction("4.2B", name, _MADE_AT, [(_PHARMACY, records)])
+            is_large = self.chance.random() < 0.1  # Empty lines make it a turn of its own, and cost little to check.
+            body = gzip.compress(body + b"\r\n" * 600_000) if is_large else body
+            effects = (f"message {name} done", f"answer accepted for {name}", *(f"record {one}" for one in numbers))
+            first = Sending(name, FILE, body, effects, at, "gzip" if is_large else None, gateway)
+            self.round.sendings.append(first)
+            if self.chance.random() < 0.1:
+                self.round.odd_messages["the same message again"] += 1
+                self.round.sendings.append(replace(first, effects=(), at=self.chance.uniform(at, SECONDS)))
 
     def repeated(self) -> None:
         """Send one of the messages again, once or more."""

@@ -14,7 +14,7 @@ import aio_pika
 from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractIncomingMessage
 from aio_pika.exceptions import AMQPError
 
-from tests.campaign.plan import JSON, Sending
+from tests.campaign.plan import ASAP, FILE, JSON, Sending
 
 _LOST = (AMQPError, OSError, TimeoutError, RuntimeError, asyncio.CancelledError)
 
@@ -29,6 +29,7 @@ class Portal:
     confirmed: set[str] = field(default_factory=set)
     received: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """For each effect in words, the ids of the answers or events that report it."""
+    hears_events: bool = True
     _connections: list[AbstractConnection] = field(default_factory=list)
     _channel: AbstractChannel | None = None
     _opening: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -41,8 +42,9 @@ class Portal:
     async def publish(self, one: Sending) -> None:
         """Publish the message with the same id until RabbitMQ confirms it."""
         message = aio_pika.Message(
-            one.body, message_id=one.message_id, type=one.kind, content_type=JSON, content_encoding=one.encoding,
-            user_id=self.user, reply_to=self.answers, delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
+            one.body, message_id=one.message_id, type=one.kind, content_type=ASAP if one.kind == FILE else JSON,
+            content_encoding=one.encoding, user_id=self.user, reply_to=self.answers,
+            delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
         )  # fmt: skip
 
         async def attempt() -> None:
@@ -76,7 +78,8 @@ class Portal:
             channel = await self._open_channel(self.listen_url)
             await channel.set_qos(100)
             queue = await channel.declare_queue(self.answers, durable=True)
-            await queue.bind("pmp.events", "#")
+            if self.hears_events:
+                await queue.bind("pmp.events", "#")
             lost = asyncio.Event()
             channel.close_callbacks.add(lambda *_: lost.set())
             await queue.consume(self._keep)

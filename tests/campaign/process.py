@@ -13,7 +13,7 @@ from typing import Any
 from handlers.registry import handlers
 from handlers.sweeps import sweeps
 from workers import bootstrap, cli, factory
-from workers.broker.topology import DEAD, UNROUTED
+from workers.broker.topology import DEAD, FILES, UNROUTED
 from workers.consuming.queue_consumer import QueueConsumer
 from workers.runtime import logs
 from workers.runtime.process import run
@@ -22,7 +22,7 @@ from workers.settings import load_settings
 handlers(), sweeps()
 _renderer = factory.renderer_of(load_settings())
 """All processes are copies of one that has loaded the modules and the templates. This takes seconds."""
-_QUEUES = frozenset({"pmp.ticket", "pmp.dispensation", "pmp.dispenser", UNROUTED, DEAD})
+_QUEUES = frozenset({"pmp.ticket", "pmp.dispensation", "pmp.dispenser", FILES, UNROUTED, DEAD})
 """The queues that the rounds use. The connections of all the others would need most of the time."""
 
 

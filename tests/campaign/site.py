@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import multiprocessing
 import os
 import signal
@@ -14,9 +15,12 @@ from multiprocessing.sharedctypes import Synchronized
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from messages.message import GROUPS
+from tests.campaign.plan import FILE, GATEWAYS
 from tests.campaign.process import command, main
 from tests.fault.wire import proxy_to, through
 from tests.helpers import site
+from tests.helpers.broker_users import broker_user
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.tcp_proxy import TcpProxy
 from workers.local.private import Node
@@ -55,6 +59,8 @@ class CampaignSite:
     store_node: Node | None = None
     disks: Mapping[str, Path] = field(default_factory=dict)
     """Small disks that a fault can fill, of ``broker`` and ``store``."""
+    gateways: dict[str, str] = field(default_factory=dict)
+    """The address of each further broker user."""
     processes: list[SiteProcess] = field(default_factory=list)
     clock: Synchronized[float] = field(default_factory=lambda: _forked.Value("d", 0.0))
     """By how many seconds the clock of the processes is ahead."""
@@ -100,6 +106,12 @@ async def running(
         sink = await stack.enter_async_context(MailSink())
         portal_line = await stack.enter_async_context(proxy_to(base.amqp_url))
         made = CampaignSite(base, sink, portal_line, broker_node, store_node, disks or {})
+        for number in range(GATEWAYS):
+            user = f"gateway-{os.getpid()}-{number}"  # other processes may use the same broker
+            joining = broker_user(user, [FILE], base.amqp_url, base.management_url)
+            made.gateways[user] = await stack.enter_async_context(joining)
+        table = base.publishers | dict.fromkeys(made.gateways, (FILE,))
+        base.more |= {"PMP_PUBLISHERS": json.dumps(table), "PMP_SPEAKS_FOR": json.dumps(dict.fromkeys(table, GROUPS))}
         for _ in range(PROCESSES):
             lines = {"broker": proxy_to(base.amqp_url), "mail": TcpProxy(sink.host, sink.port)}
             if site.is_server(base.store):

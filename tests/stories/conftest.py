@@ -8,21 +8,17 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import datetime
 from pathlib import Path
 from typing import Protocol
-from urllib.parse import urlsplit, urlunsplit
 
 import pytest
 
 from handlers.publishers import Publishers
 from messages.message import GROUPS
+from tests.helpers.broker_users import broker_user
 from tests.helpers.mail_sink import MailSink
-from tests.helpers.site import Site, site_on
+from tests.helpers.site import site_on
 from tests.stories.mails import PORTAL
 from tests.stories.system import RunningSystem, run_system
-from workers.broker.definitions import permissions_of
-from workers.broker.management import Management, vhost_of
 from workers.local.rabbitmq import Broker
-
-_PASSWORD = "made-up"
 
 
 class Settle(Protocol):
@@ -79,21 +75,11 @@ async def _settling(
             for name, value in site.variables.items():
                 monkeypatch.setenv(name, value)
             await site.declared()
+            kinds_of = Publishers(table, dict.fromkeys(table, GROUPS)).kinds_of
             addresses = {
-                user: await _let_in(user, Publishers(table, dict.fromkeys(table, GROUPS)), site, stack)
+                user: await stack.enter_async_context(broker_user(user, kinds_of(user), amqp_url, site.management_url))
                 for user in senders or {}
             }
             return await stack.enter_async_context(run_system(site, begins_at, sink, addresses))
 
         yield settled
-
-
-async def _let_in(user: str, table: Publishers, site: Site, stack: AsyncExitStack) -> str:
-    """Create a broker user with the permissions from the table of publishers. Return its address."""
-    management = Management(site.management_url, vhost_of(site.amqp_url))
-    await management.ask("PUT", f"users/{user}", body={"password": _PASSWORD, "tags": ""})
-    stack.push_async_callback(management.ask, "DELETE", f"users/{user}")
-    allowed = permissions_of({user: table.kinds_of(user)}, vhost=management.vhost)
-    await management.ask("POST", "definitions", body=allowed)
-    parts = urlsplit(site.amqp_url)
-    return urlunsplit(parts._replace(netloc=f"{user}:{_PASSWORD}@{parts.hostname}:{parts.port}"))

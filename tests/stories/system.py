@@ -39,6 +39,7 @@ _NOON = time(12)
 _LEAVING = (
     "SELECT count(*) FROM outbox WHERE state IN ('claimed', 'handed_over') OR (state = 'due' AND due_at <= ?)",
     "SELECT count(*) FROM deferred WHERE due_at <= ?",
+    "SELECT count(*) FROM backlog WHERE received_at <= ?",
 )
 
 

@@ -48,6 +48,8 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         """The slot in the file and the size, by delivery tag."""
         self._slots_free: list[int] = []
         self._is_closed = False
+        self.taken = self.released = 0
+        """How many deliveries have arrived, and how many of them are acknowledged."""
 
     def take(self, one: Delivered) -> None:
         """Add a delivery."""
@@ -58,12 +60,14 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
                 self._write(one)
                 one = one._replace(body=b"")
         self._held_bytes += len(one.body)
+        self.taken += 1
         self.put_nowait(one)
 
     def release(self, batch: Iterable[Delivered]) -> None:
         """Remove acknowledged messages."""
         for one in batch:
             self._held_bytes -= len(one.body)
+            self.released += 1
             self.task_done()
 
     def close(self) -> None:

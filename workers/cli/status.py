@@ -108,6 +108,10 @@ def _show_status(snapshot: Status, queues: Sequence[Depth], rebuild_percent: int
         _show_causes("Failed messages", snapshot.causes, at)
     if snapshot.waiting:
         _show_causes("Waiting messages", snapshot.waiting, at)
+    if snapshot.backlog:
+        lines = [(one.sender, one.queue, one.count, age(one.oldest_at, at)) for one in snapshot.backlog]
+        print_table("Backlog: received, not processed yet", ["sender", "queue", "messages", "oldest"], lines)
+        say()
     if rebuild_percent is not None:
         say(f"Patient data is being rebuilt: {rebuild_percent} % of the records are read.")
     handled = [f"{number:,} {_STATES.get(state, state)}" for state, number in totals(snapshot.passed).items()]
@@ -151,6 +155,7 @@ def _status_json(snapshot: Status, found: Sequence[Need], queues: Sequence[Depth
         "sweeps": snapshot.sweeps,
         "troubles": snapshot.troubles,
         "processes": snapshot.processes,
+        "backlog": snapshot.backlog,
     }
 
 
@@ -181,8 +186,12 @@ async def trace(
 
     Exit code 1: nothing was found.
     """
+
+    async def unit(tx: Transaction) -> tuple[message_history.MessageHistory, ...]:
+        return await message_history.trace(tx, reference) + await message_history.in_backlog(tx, reference)
+
     async with existing_store(site_settings()) as store:
-        stories = await store.read(lambda tx: message_history.trace(tx, reference))
+        stories = await store.read(unit)
     if json:
         print_json(stories)
         return GOOD if stories else AT_FAULT
@@ -196,7 +205,8 @@ async def trace(
         say_folded(f"{story.kind} from {story.sender}: {state} ({story.message_id})")
         for event in story.events:
             say_folded(f"{event.at:%Y-%m-%d %H:%M:%S} UTC  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)
-        say("  Attempts:")
+        if story.attempts:
+            say("  Attempts:")
         for attempt in story.attempts:
             say_folded(_attempt_line(attempt), indent="  ", rest=" " * 6)
         if story.lost_attempts:
@@ -239,6 +249,7 @@ def _conservation_json(found: Reconciliation, queues: Sequence[Depth], *, is_cle
         "inbox": dict(found.inbox),
         "retired": found.retired,
         "deferred": found.deferred,
+        "backlog": found.backlog,
         "open_dead_letters": found.open_dead_letters,
         "offences": found.offences,
         "queues": [one | {"hidden": queue.hidden} for one, queue in zip(_queues_json(queues), queues, strict=True)],
@@ -252,6 +263,8 @@ def show_reconciliation(found: Reconciliation, queues: Sequence[Depth], *, is_cl
     say_folded(f"{counted(found.taken, 'message')} received: {', '.join(states) or 'none'}.")
     say(f"Waiting: {found.inbox.get('waiting', 0):,}. Planned retries: {found.deferred:,}.")
     say(f"Failed: {found.inbox.get('dead', 0):,}. Open dead letters: {found.open_dead_letters:,}.")
+    if found.backlog:
+        say(f"In the backlog, not processed yet: {found.backlog:,}.")
     if queues:
         say(f"Still in queues: {sum(queue.depth or 0 for queue in queues):,}.")
     for offence in found.offences:

@@ -13,6 +13,7 @@ from messages.envelope import Envelope
 from messages.errors import Permanent, StoreUnusable, Transient
 from messages.message import Message, is_private
 from store.contract import Conflict
+from store.messaging.backlog import Turn
 from store.messaging.dead_letters import Origin, Reason
 from store.messaging.deferred import CHECK_AGAIN, Deferred
 from store.operations.overview import RETRIED
@@ -39,6 +40,12 @@ class Attempt:
     """Whether the number is stored. It is deleted with the outcome."""
     deferred: Deferred | None = None
     """The message as it waited in the store."""
+    turn: Turn | None = None
+    """The messages as they waited in the backlog."""
+
+    def received_at_of(self, envelope: Envelope) -> datetime:
+        """Return when one of the messages first arrived. Those of a turn arrived on one day, but not together."""
+        return self.received_at if self.turn is None else self.turn.messages[envelope.key].received_at
 
     @property
     def failures(self) -> int:

@@ -25,7 +25,7 @@ from messages.message import is_private
 from store.contract import Transaction
 from store.messaging import inbox
 from store.messaging.inbox import Key
-from store.operations import journal
+from store.operations import journal, unprocessed
 from store.operations.journal import Finding
 from workers.broker.connection import connected, kind_of, to_envelope
 from workers.broker.delivery_buffer import Delivered
@@ -70,10 +70,11 @@ class Survey:
         return await _read(self.processor, amqp_url, machine, since, self._handle)
 
     async def without_outcome(self) -> int:
-        """Return how many messages came after the backup and are not in the store now."""
+        """Return how many messages came after the backup and are neither in the inbox nor in the backlog now."""
 
         async def unit(tx: Transaction) -> int:
-            return sum([await inbox.find_known(tx, *key) is None for key in self._after_backup])
+            unknown = [key for key in self._after_backup if await inbox.find_known(tx, *key) is None]
+            return sum([not await unprocessed.is_in_backlog(tx, *key) for key in unknown])
 
         return await self.processor.store.read(unit)
 

@@ -168,7 +168,7 @@ class OutcomeWriter:
     def _context(self, seq: int, one: PreparedMessage, tx: Transaction) -> HandlerContext[Any, Any]:
         return HandlerContext(
             message=one.message, prepared=one.prepared, envelope=one.envelope, seq=seq, tx=tx, now=self.now,
-            received_at=self.attempt.received_at, programme=self.programme,
+            received_at=self.attempt.received_at_of(one.envelope), programme=self.programme,
         )  # fmt: skip
 
     async def _write(

@@ -1,7 +1,7 @@
 """The main path: prepare the messages, claim them in the inbox, handle them and commit. Then the caller acknowledges them.
 
 One transaction handles all messages of an attempt. If it fails, each message is handled alone, so a bad one does not block the
-others. New, redelivered and deferred messages all take this path.
+others. New, redelivered, stored and deferred messages all take this path.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from messages.list import ListRequested
 from messages.message import Message, sealed_fields
 from store.contract import Store, Transaction
 from store.dispensing import publishers
-from store.messaging import deferred, inbox
+from store.messaging import backlog, deferred, inbox
 from store.messaging.inbox import Claimed
 from store.precedence import bulk_work
 from workers.consuming.answers import accepted
@@ -89,18 +89,18 @@ class Processor:
 
     async def finish(self, attempt: Attempt, decision: Wait | Dead) -> None:
         """Store the decision about the messages. No handler runs."""
-        await self._learn_senders(attempt)
+        await self.learn_senders(attempt.envelopes)
         await self._commit(attempt, [await self._decided(envelope, decision) for envelope in attempt.envelopes])
 
     async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
         """Do the slow work before the transaction. Messages are prepared one at a time, so other queues get a thread, too."""
-        await self._learn_senders(attempt)
+        await self.learn_senders(attempt.envelopes)
         return [await self._prepare_one(envelope, attempt) for envelope in attempt.envelopes]
 
-    async def _learn_senders(self, attempt: Attempt) -> None:
+    async def learn_senders(self, envelopes: Sequence[Envelope]) -> None:
         """Ask the store about senders that the settings do not name, so that an added or removed one counts at once."""
         known = self.programme.publishers
-        if asked := known.may_be_added(envelope.sender for envelope in attempt.envelopes):
+        if asked := known.may_be_added(envelope.sender for envelope in envelopes):
             known.learn(asked, await self.store.read(lambda tx: publishers.active_among(tx, asked)))
 
     async def _prepare_one(self, envelope: Envelope, attempt: Attempt) -> PreparedMessage:
@@ -115,7 +115,8 @@ class Processor:
         read_first = handler.read_first
         snapshot = None if read_first is None else await self.store.read(lambda tx: read_first(tx, message))
         is_earlier = await self._has_secret_from_before_upgrade(message, attempt)
-        context = PrepareContext(envelope, self.programme, self.clock(), attempt.received_at, snapshot, is_earlier)
+        received_at = attempt.received_at_of(envelope)
+        context = PrepareContext(envelope, self.programme, self.clock(), received_at, snapshot, is_earlier)
         prepared = await self._in_thread(handler.prepare, message, context)
         if isinstance(prepared, Refuse):
             return PreparedMessage(envelope, message, decision=prepared)
@@ -139,6 +140,14 @@ class Processor:
 
     def _in_thread(self, function: Callable[[*Arguments], Result], *arguments: *Arguments) -> Awaitable[Result]:
         return asyncio.get_running_loop().run_in_executor(self.threads, function, *arguments)
+
+    async def write_noted(self, unit: Callable[[Transaction], Awaitable[None]]) -> None:
+        """Commit a change that no handler makes. Return when the journal has it, so that the caller may acknowledge."""
+        if self.notes is not None:
+            await self.notes.catch_up()
+        await self.store.write(unit)
+        if self.notes is not None:
+            await self.notes.flush()
 
     async def _commit(self, attempt: Attempt, messages: Sequence[PreparedMessage]) -> None:
         if self.notes is not None:
@@ -193,6 +202,8 @@ class Processor:
         claimed = await _claim(tx, attempt, recorded, now) if recorded else Claimed({})
         if claimed is None:
             return Summary()
+        if attempt.turn is not None:
+            await backlog.hand_over(tx, attempt.turn, [one.key for one in attempt.envelopes], claimed)
         writer = OutcomeWriter(tx, self.programme, attempt, now, claimed.anyone_waits)
         new, duplicates = [], []
         for one in recorded:

@@ -14,6 +14,8 @@ from store.contract import Transaction
 from store.messaging import inbox
 from store.messaging.inbox import Key
 from store.operations import attempt_log
+from workers.broker.connection import to_envelope
+from workers.broker.delivery_buffer import Delivered
 from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
 from workers.consuming.processor import Processor
 from workers.consuming.time_outs import process_or_fail
@@ -26,6 +28,11 @@ class Delivery:
 
     envelope: Envelope
     is_redelivered: bool = False
+
+
+def deliveries_of(batch: Sequence[Delivered]) -> list[Delivery]:
+    """Return a consumer's batch with an envelope for each message."""
+    return [Delivery(to_envelope(one), one.redelivered) for one in batch]
 
 
 @dataclass(slots=True)
@@ -47,12 +54,12 @@ class Quarantine:
         for is_redelivered, group in groupby(deliveries, lambda delivery: delivery.is_redelivered):
             envelopes = [delivery.envelope for delivery in group]
             if not is_redelivered:
-                await self._process(Attempt(envelopes, self.processor.clock()))
+                await self.run(Attempt(envelopes, self.processor.clock()))
                 continue
             for envelope in envelopes:
                 await self._process_alone(envelope)
 
-    async def _process(self, attempt: Attempt) -> None:
+    async def run(self, attempt: Attempt) -> None:
         """Process the messages together. After a time-out each runs alone, and only a second time-out counts against it."""
         try:
             with self.limit():
@@ -71,7 +78,7 @@ class Quarantine:
             with self.limit():
                 await self.processor.finish(attempt, after_lost_attempts(number - 1))
         else:
-            await self._process(attempt)
+            await self.run(attempt)
         self._numbers.pop(envelope.key, None)
 
     async def _count(self, envelope: Envelope) -> int:

@@ -22,7 +22,7 @@ from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, p
 from messages.errors import Misconfigured, StoreTooSlow, Transient
 from store.contract import Store, Transaction, as_text
 from store.messaging import outbox
-from store.operations import audit, failures, sweep_runs
+from store.operations import audit, failures, sweep_runs, unprocessed
 from store.operations.audit import Entry
 from store.operations.recording import Recording, email_changes
 from store.precedence import bulk_work
@@ -81,9 +81,18 @@ class Scheduler:
         here = self.clock().astimezone(self.programme.policy.zone)
         due = [one for one in sweeps().values() if not isinstance(one, IntervalSweep) and one.at <= here.time()]
         for sweep in sorted(due, key=lambda one: one.at):
+            if await self._waits_for_reports(sweep, here):
+                continue
             if await self._tried(sweep, lambda: self.run_sweep(sweep, here.date(), stopping)) is not None:  # noqa: B023 - awaited at once
                 ran.append(sweep.name)
         return ran
+
+    async def _waits_for_reports(self, sweep: Sweep | ChoreSweep, here: datetime) -> bool:
+        """Tell whether the sweep could blame a pharmacy for a report that waits in our own queues (rule 42)."""
+        if not (isinstance(sweep, Sweep) and sweep.waits_for_reports):
+            return False
+        due_at = datetime.combine(here.date(), sweep.at, tzinfo=here.tzinfo)
+        return not await self.store.read(lambda tx: unprocessed.is_processed_to(tx, due_at))
 
     async def _run_intervals(self) -> list[str]:
         """Run every interval sweep that has not run in the present interval."""

@@ -12,7 +12,6 @@ from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.message import Message as Headers
-from functools import partial
 from urllib.parse import quote
 
 from pydantic import JsonValue
@@ -31,8 +30,9 @@ from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import BYTES, MESSAGE_ID_BYTES_MAX, Envelope
 from messages.errors import Invalid, Malformed, Misconfigured, Permanent, PmpError, Transient, UnknownKind
 from messages.message import Message, kinds
-from store.contract import Store
+from store.contract import Store, Transaction
 from store.messaging import inbox
+from store.operations import unprocessed
 from workers.client import DIRECT_REPLY, Publisher
 from workers.web.broker_logins import BrokerLogins, TooMany
 from workers.web.guide.pages import guide_routes
@@ -105,7 +105,14 @@ class Entrance:
     async def _get_answer(self, request: Request) -> Response:
         """Return the answer to one's own message."""
         publisher, key = await self.login(request), _key(request.path_params["key"])
-        found = await self._store.read(partial(inbox.find_known, sender=publisher.user, message_id=key))
+
+        async def unit(tx: Transaction) -> tuple[inbox.KnownMessage | None, bool]:
+            found = await inbox.find_known(tx, publisher.user, key)
+            return found, found is None and await unprocessed.is_in_backlog(tx, publisher.user, key)
+
+        found, waits_for_turn = await self._store.read(unit)
+        if waits_for_turn:
+            return _answered(None, key)
         if found is None:
             text = "No message with this key was processed yet. Ask again, or send it again with the same key."
             raise Permanent(text, code="not_received")

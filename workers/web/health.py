@@ -72,10 +72,11 @@ async def _report(snapshots: Snapshots) -> None:
 
 def _report_open(seen: Snapshot) -> None:
     status, now = seen.status, seen.status.seen_at
-    found = dict.fromkeys(("waiting", "failed", "mail", "event", "answer"), (0, now))
+    found = dict.fromkeys(("waiting", "failed", "mail", "event", "answer", "backlog"), (0, now))
     rows = [("waiting", one.count, one.oldest_at) for one in status.waiting]
     rows += [("failed", one.count, one.oldest_at) for one in status.causes]
     rows += [(one.channel, one.count, one.oldest_at or now) for one in status.outbox]
+    rows += [("backlog", one.count, one.oldest_at) for one in status.backlog]
     for what, count, oldest_at in rows:
         found[what] = (found[what][0] + count, min(found[what][1], oldest_at))
     for what, (count, oldest_at) in found.items():

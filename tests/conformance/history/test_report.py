@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date
+from datetime import date, timedelta
 from typing import Any
 
 import pytest
@@ -10,10 +10,13 @@ import pytest
 from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Refuse
 from handlers.reviews.patient_identity import Person, patient_key
+from messages.envelope import Envelope
 from messages.history import Criteria, Period
 from messages.history_report import Audience, HistoryReport
 from store.contract import Store
 from store.dispensing import drugs
+from store.messaging import backlog
+from store.messaging.backlog import Arrival
 from tests.helpers.records import BENZODIAZEPINE, NOW, OPIOID, PROGRAMME, UNKNOWN, bring, drug, know_drugs, record
 from workers.scheduling.projection import TreatmentsProjection
 
@@ -99,6 +102,15 @@ async def test_rule_90_a_fill_stored_a_second_ago_is_in_the_report(store: Store)
     assert at_once.complete_to == at_once.made_at
     await projected(store)
     assert await report(store) == at_once
+
+
+async def test_rule_90_a_report_says_that_a_received_file_is_not_in_it(store):
+    await bring_month(store)
+    stored = Arrival(Envelope("f-1", "dispensation.file_submitted", "chain", b"TH*"), NOW - timedelta(minutes=3))
+    await store.write(lambda tx: backlog.put_all(tx, "pmp.files", [stored]))
+    found = await report(store)
+    assert (len(found.fills), found.complete_to) == (2, stored.received_at)
+    assert [one.code for one in found.cautions].count("records_pending") == 1
 
 
 async def test_rule_98_investigators_and_patients_see_no_indicators(store: Store) -> None:

@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from messages.envelope import Envelope
 from store.contract import Transaction
-from store.messaging import dead_letters, inbox
+from store.messaging import backlog, dead_letters, inbox
+from store.messaging.backlog import Arrival
 from store.messaging.dead_letters import Reason
 from store.operations import failures
 from tests.helpers.running import runs_well
@@ -25,7 +27,7 @@ def test_status_as_json(store: Path, pmp: Pmp) -> None:
     assert code == 0
     assert list(shown) == [
         "needs", "queues", "last_day", "outbox", "waiting", "failures", "sweeps", "troubles", "processes",
-        "rebuild_percent", "inbox", "deferred", "dead_letters",
+        "backlog", "rebuild_percent", "inbox", "deferred", "dead_letters",
     ]  # fmt: skip
     assert shown["inbox"]["waiting"]["count"] == shown["deferred"]["count"] == 1
     assert shown["deferred"]["next_due_at"] > shown["deferred"]["oldest_at"]
@@ -39,6 +41,18 @@ def test_status_as_json(store: Path, pmp: Pmp) -> None:
         "nobody_consumes": "now", "events_stand_still": "now", "retries_overdue": "now", "sweep_missed": "now",
         "failures": "today", "drugs_missing": "today",
     }  # fmt: skip
+
+
+def test_a_file_in_the_backlog_is_shown_as_received(store, pmp):
+    stored = Arrival(Envelope("f-1", "dispensation.file_submitted", "chain", b"TH*"), NOW)
+    in_store(store, lambda tx: backlog.put_all(tx, "pmp.files", [stored]))
+    assert re.search(r"chain +pmp.files +1 ", pmp("status")[1])
+    code, out, _ = pmp("trace", "f-1", "--json")
+    assert (code, [(one["state"], one["events"][0]["what"]) for one in json.loads(out)]) == (
+        0,
+        [("waiting", "received")],
+    )
+    assert json.loads(pmp("reconcile", "--json")[1])["backlog"] == 1
 
 
 def test_status_says_what_fails(store: Path, pmp: Pmp) -> None:

@@ -1,0 +1,135 @@
+"""Decide for each report whether it is processed at once or stored for its sender's turn, and when it counts as received.
+
+Storing decodes nothing, so a queue is emptied much faster than its files are processed.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import cache
+from typing import Final
+
+from handlers.registry import handlers
+from messages.codec import unpacked_size
+from messages.envelope import Envelope
+from messages.errors import NotAuthorised
+from messages.message import is_private, kinds, sealed_fields
+from store.messaging import backlog
+from store.messaging.backlog import Arrival
+from store.operations import unprocessed
+from store.precedence import bulk_work
+from workers.broker.topology import APART, FILES, GIB
+from workers.consuming.processor import Processor
+from workers.consuming.quarantine import Delivery
+
+BULK_KINDS: Final = frozenset({*APART[FILES], "dispensation.records_submitted"})
+_AT_ONCE_BYTES = 768 * 1024  # A lone file of this size keeps the queue waiting for a fraction of a second.
+_LOOK_SECONDS = 1.0
+_CLOCKS_DIFFER = timedelta(minutes=5)
+
+
+@dataclass(slots=True)
+class Reception:
+    """Receives the batches of one queue. The caller acknowledges a batch when ``receive`` returns."""
+
+    processor: Processor
+    queue: str
+    process: Callable[[Sequence[Delivery]], Awaitable[None]]
+    """Processes deliveries at once."""
+    wake: Callable[[], None] = lambda: None
+    """Called when messages were stored."""
+    bytes_max: int = 2 * GIB
+    messages_max: int = 50_000
+    """With so much in the backlog, further messages stay in the broker, whose own limit then turns publishers away."""
+    _senders: frozenset[str] = field(default=frozenset(), init=False)
+    _senders_known_until: float = field(default=0.0, init=False)
+    _room_known_until: float = field(default=0.0, init=False)
+
+    async def receive(self, deliveries: Sequence[Delivery]) -> None:
+        """Process or store each delivery. What follows a stored message of the same sender is stored, too.
+
+        Raises:
+            StoreAway: not all messages are committed. Call this again with the same deliveries when the store is back.
+        """
+        envelopes, now = [one.envelope for one in deliveries], self.processor.clock()
+        bulk = [one for one in envelopes if one.kind in BULK_KINDS]
+        is_crowded = len(bulk) > 1 or any(
+            unpacked_size(one.body, one.content_encoding) > _AT_ONCE_BYTES for one in bulk
+        )
+        in_line = set(await self._senders_in_line(is_exact=bool(bulk)))
+        times = await self._times_of_receipt(envelopes, now)
+        if not (is_crowded or in_line or min(times) < now):
+            await self.process(deliveries)
+            return
+        await self.processor.learn_senders(envelopes)
+        at_once, stored = list[Delivery](), list[Arrival]()
+        for delivery, envelope, received_at in zip(deliveries, envelopes, times, strict=True):
+            waits = envelope.sender in in_line or received_at < now or (is_crowded and envelope.kind in BULK_KINDS)
+            if waits and self._may_be_stored(envelope):
+                in_line.add(envelope.sender)
+                stored.append(Arrival(envelope, received_at))
+            else:
+                at_once.append(delivery)
+        if at_once:
+            await self.process(at_once)
+        if stored:
+            self._senders = frozenset(in_line)
+            with bulk_work():
+                await self.processor.write_noted(lambda tx: backlog.put_all(tx, self.queue, stored))
+            self.wake()
+
+    async def is_full(self) -> bool:
+        """Tell whether the backlog has reached a limit. A backlog with room is counted once a second."""
+        if not self._senders or time.monotonic() < self._room_known_until:
+            return False
+        waiting = [one for one in await self.processor.store.read(unprocessed.senders) if one.queue == self.queue]
+        messages, size = sum(one.count for one in waiting), sum(one.body_bytes for one in waiting)
+        if messages >= self.messages_max or size >= self.bytes_max:
+            return True
+        self._room_known_until = time.monotonic() + _LOOK_SECONDS
+        return False
+
+    async def _senders_in_line(self, *, is_exact: bool) -> frozenset[str]:
+        """Return the senders with stored messages. While there are none, single records ask only once a second."""
+        if is_exact or self._senders or time.monotonic() >= self._senders_known_until:
+            heads = await self.processor.store.read(lambda tx: backlog.heads(tx, self.queue))
+            self._senders = frozenset(one.sender for one in heads)
+            self._senders_known_until = time.monotonic() + _LOOK_SECONDS
+        return self._senders
+
+    async def _times_of_receipt(self, envelopes: Sequence[Envelope], now: datetime) -> list[datetime]:
+        """Return ``now`` for each message, unless it has waited in the broker since an earlier day (rule 40).
+
+        Only its timestamp says so, and the sender writes that. So it is believed only if the queue has not been empty since.
+        """
+        policy = self.processor.programme.policy
+        midnight = policy.day_begins(policy.local_date(now))
+        sent = [one.sent_at if one.sent_at is not None and one.sent_at < midnight else now for one in envelopes]
+        read_to = now if min(sent) == now else (await self.processor.store.read(unprocessed.marks)).get(self.queue, now)
+        if read_to >= midnight:
+            return [now] * len(sent)
+        return [max(one, read_to) if one >= read_to - _CLOCKS_DIFFER else now for one in sent]
+
+    def _may_be_stored(self, envelope: Envelope) -> bool:
+        """Tell whether the body may rest in the store. Any other message is refused or answered quickly."""
+        if envelope.kind not in _reports() or envelope.whole is not None or envelope.sealed_with:
+            return False
+        try:
+            self.processor.programme.publishers.check(envelope)
+        except NotAuthorised:
+            return False
+        return True
+
+
+@cache
+def _reports() -> frozenset[str]:
+    """Return the kinds that pharmacies report with. Questions and secrets never wait in the backlog (rules 38, 111)."""
+    return frozenset(
+        kind
+        for kind, model in kinds().items()
+        if model.family == "dispensation"
+        and not (handlers()[kind].only_reads or is_private(kind) or sealed_fields(model))
+    )

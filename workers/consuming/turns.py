@@ -1,0 +1,159 @@
+"""Process the backlog of one queue: each sender's messages in their order, and the senders in turns."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Final
+
+import structlog
+from tenacity import RetryCallState
+
+from messages.errors import StoreAway
+from store.contract import Transaction
+from store.messaging import backlog
+from store.messaging.backlog import TURN_BYTES, Head, Turn
+from store.precedence import bulk_work
+from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
+from workers.consuming.quarantine import Quarantine
+from workers.runtime.retry import retrying
+
+log = structlog.get_logger("pmp.turns")
+
+LEASE_SECONDS: Final = 20.0
+"""So long a sender waits after its worker has died. A live worker renews the lease, however long the file takes."""
+_RENEWALS_A_LEASE = 4
+
+
+async def _go_on() -> None:
+    """Wait for nothing."""
+
+
+@dataclass(slots=True)
+class Turns:
+    """Leases and processes turns. A process holds one large file at a time, and small turns of other senders pass it."""
+
+    quarantine: Quarantine
+    queue: str
+    messages_max: int
+    lease_seconds: float = LEASE_SECONDS
+    before_turn: Callable[[], Awaitable[None]] = _go_on
+    """Awaited before ``run_once`` takes a turn, while messages wait. It must return within a bounded time."""
+    wake: Callable[[], None] = lambda: None
+    """Called when a large turn begins."""
+    is_halted: Callable[[], bool] = lambda: False
+    """Tells whether the process stops, or an operator has paused the queue."""
+    _may_be_passed: bool = field(default=False, init=False)
+    _was_busy: bool = field(default=False, init=False)
+
+    async def run_once(self) -> int:
+        """Process the turn of the sender who was served longest ago. Return the number of its messages.
+
+        Raises:
+            StoreAway: no turn could be leased, or the queue was halted during an outage.
+        """
+        was_busy, self._was_busy = self._was_busy, False
+        if self.is_halted() or not (was_busy or await self._has_turn(_is_any)):
+            return 0
+        await self.before_turn()
+        if (turn := await self._lease(_is_any)) is None:
+            return 0
+        # Nothing runs beside a message that may have ended the last process.
+        self._may_be_passed = turn.unpacked_bytes > TURN_BYTES and turn.attempts == 1
+        if self._may_be_passed:
+            self.wake()
+        try:
+            await self._hold_and_process(turn)
+        finally:
+            self._may_be_passed = False
+        self._was_busy = True
+        return len(turn.messages)
+
+    async def pass_once(self) -> int:
+        """Process a small turn while ``run_once`` works on a large one. Return the number of its messages."""
+        if not self._may_be_passed or not await self._has_turn(_is_small):
+            return 0
+        if (turn := await self._lease(_is_small)) is None:
+            return 0
+        await self._hold_and_process(turn)
+        return len(turn.messages)
+
+    async def _has_turn(self, fits: Callable[[Head], bool]) -> bool:
+        """Look without the write lock, because mostly nothing waits."""
+        return bool(await self.quarantine.processor.store.read(partial(self._free_senders, fits=fits)))
+
+    async def _free_senders(self, tx: Transaction, fits: Callable[[Head], bool]) -> list[str]:
+        now = self.quarantine.processor.clock()
+        return [one.sender for one in await backlog.heads(tx, self.queue) if one.is_free(now) and fits(one)]
+
+    async def _lease(self, fits: Callable[[Head], bool]) -> Turn | None:
+        processor = self.quarantine.processor
+
+        async def unit(tx: Transaction) -> Turn | None:
+            for sender in await self._free_senders(tx, fits):
+                turn = await backlog.lease(
+                    tx,
+                    self.queue,
+                    sender,
+                    now=processor.clock(),
+                    leased_until=self._lease_ends_at(),
+                    most=self.messages_max,
+                    day_of=processor.programme.policy.local_date,
+                )
+                if turn is not None:
+                    return turn
+            return None
+
+        with bulk_work():
+            return None if self.is_halted() else await processor.store.write(unit)
+
+    def _lease_ends_at(self) -> datetime:
+        return self.quarantine.processor.clock() + timedelta(seconds=self.lease_seconds)
+
+    async def _hold_and_process(self, turn: Turn) -> None:
+        """Keep the lease until the turn is done, also during an outage, so that an outage costs no attempt."""
+        renewing = asyncio.create_task(self._renew(turn))
+        try:
+            with bulk_work():
+                await retrying(StoreAway, stop=self._stops_waiting, on_failure=self._log_outage)(self._process, turn)
+        except StoreAway:
+            await self.quarantine.processor.store.write(lambda tx: backlog.give_back(tx, turn))
+            raise
+        finally:
+            renewing.cancel()
+            await asyncio.wait([renewing])
+
+    async def _renew(self, turn: Turn) -> None:
+        while True:
+            await asyncio.sleep(self.lease_seconds / _RENEWALS_A_LEASE)
+            with suppress(StoreAway):
+                await self.quarantine.processor.store.write(lambda tx: backlog.renew(tx, turn, self._lease_ends_at()))
+
+    async def _process(self, turn: Turn) -> None:
+        messages = list(turn.messages.values())
+        envelopes = [one.envelope for one in messages]
+        attempt = Attempt(envelopes, messages[0].received_at, turn.attempts, is_counted=True, turn=turn)
+        # As in the broker, the first lost attempt does not count: it was shared with other messages.
+        if turn.attempts - 1 > LOST_ATTEMPTS_MAX:
+            with self.quarantine.limit():
+                await self.quarantine.processor.finish(attempt, after_lost_attempts(turn.attempts - 1))
+        else:
+            await self.quarantine.run(attempt)
+
+    def _stops_waiting(self, _: RetryCallState) -> bool:
+        return self.is_halted()
+
+    def _log_outage(self, state: RetryCallState) -> None:
+        log.warning("store_away", queue=self.queue, reason=str(state.outcome and state.outcome.exception()))
+
+
+def _is_any(_: Head) -> bool:
+    return True
+
+
+def _is_small(head: Head) -> bool:
+    return head.unpacked_bytes <= TURN_BYTES and not head.attempts
