@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from bench.figures import Row, Size
-from bench.load import FILE_KIND, FILE_QUEUE, file_bodies, file_body, fill, user
+from bench.load import FILE_KIND, FILE_QUEUE, dea_number, file_body, fill, user
 from bench.stage import Stage, peak_mib
 from messages.message import GROUPS
 from store.contract import Store
@@ -77,6 +77,17 @@ async def _site(stage: Stage, server: str | None, corner_url: str, code: str = "
         yield site
 
 
+def _files(number: int, records: int) -> list[bytes]:
+    """Return files that differ in transaction, pharmacy and prescriptions. Writing each would take longer than storing it."""
+    first = file_body(0, records, now())
+    return [
+        first.replace(b"BENCH-0", b"BENCH-%d" % no)
+        .replace(b"RX0-", b"RX%d-" % no)
+        .replace(dea_number(0).encode(), dea_number(no).encode())
+        for no in range(number)
+    ]
+
+
 async def _waits(site: _Site, bodies: Sequence[bytes], alone: int, rounds: int) -> tuple[float, list[float]]:
     """Return the time of one file alone, and the waits of small files. The first is sent as soon as the backlog is confirmed."""
     chain_url = site.stage.amqp_url
@@ -91,8 +102,8 @@ async def _waits(site: _Site, bodies: Sequence[bytes], alone: int, rounds: int) 
 
 async def backlog(stage: Stage, size: Size) -> list[Row]:
     """Return the waits behind few large and many small files, and the peak memory, on both stores."""
-    large = file_bodies(_LARGE_FILES + 1, size.big_file_records)
-    small = file_bodies(size.backlog_files + 5, _SMALL_RECORDS)
+    large = _files(_LARGE_FILES + 1, size.big_file_records)
+    small = _files(size.backlog_files + 5, _SMALL_RECORDS)
     found: list[Row] = []
     with ExitStack() as stack:
         postgres = (await asyncio.to_thread(stack.enter_context, private_node("private-postgres", print))).facts["url"]
