@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import email
-import email.policy
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.helpers.every_row import Tables
+from tests.helpers.mail_parser import parsed
 from tests.simulation.checks import Check
 from tests.simulation.sent import SentMessage
 from tests.simulation.story.cast import Cast
@@ -22,6 +21,7 @@ WORDS = frozenset({"tickets", "ticket_history", "conduct_cases", "conduct_histor
 MAY_NUMBER = frozenset({"patient_records", "missed_reviews", "open_errors", "submissions", "outbox", "inbox"})
 """Prescription numbers alone: what follows the records, and reports to whoever handed them in (rule 47)."""
 _NUMBER = re.compile(r"RXQ\d{7}")
+_EIGHT_DIGITS = re.compile(r"[0-9](?<![0-9a-f][0-9])[0-9]{7}(?![0-9a-f])")  # not within a hash
 _REPORTS = frozenset({"submission.status_report", "submission.failed", "submission.error_reminder"})
 _LONG_ENOUGH = 8
 
@@ -41,20 +41,20 @@ class Places:
 
 def search(places: Places, cast: Cast, sent: list[SentMessage], links: set[str]) -> tuple[Check, ...]:
     """Return checks for patient data, prescription numbers and secrets. They name places, never values."""
-    patient = _patients(cast)
+    names_patient = _patients(cast)
     found, numbers, rows = Counter[str](), Counter[str](), 0
     for table, row in ((table, row) for table, kept in places.tables.items() for row in kept):
         rows, text = rows + 1, "\n".join(row.values())
-        found[f"table {table}"] += table not in RECORDS | BODIES | WORDS and bool(patient.search(text))
+        found[f"table {table}"] += table not in RECORDS | BODIES | WORDS and names_patient(text)
         numbers[f"table {table}"] += table not in RECORDS | BODIES | MAY_NUMBER and bool(_NUMBER.search(text))
     mails = 0
     for notice, text in _mails(places.mails):
         mails += 1
-        found[f"e-mail {notice}"] += bool(patient.search(text))
+        found[f"e-mail {notice}"] += names_patient(text)
         numbers[f"e-mail {notice}"] += notice not in _REPORTS and bool(_NUMBER.search(text))
     log = places.log.read_text()
     for name, text in {"log": log, **places.read}.items():
-        found[name] += bool(patient.search(text))
+        found[name] += names_patient(text)
         numbers[name] += bool(_NUMBER.search(text))
     seen = rows + mails + log.count("\n") + len(places.read)
     return (
@@ -64,16 +64,21 @@ def search(places: Places, cast: Cast, sent: list[SentMessage], links: set[str])
     )
 
 
-def _patients(cast: Cast) -> re.Pattern[str]:
-    names = [re.escape(one.last_name) for one in cast.patients]
-    days = [one.born_on for one in cast.patients]
-    written = [f"{day}" for day in days] + [rf"(?<![0-9a-f]){day:%Y%m%d}(?![0-9a-f])" for day in days]
-    return re.compile("|".join([*names, *written]), re.IGNORECASE)
+def _patients(cast: Cast) -> Callable[[str], bool]:
+    """Return a test for last names and birth dates. One pattern for all of them would take a third of the simulation."""
+    words = {one.last_name.lower() for one in cast.patients} | {f"{one.born_on}" for one in cast.patients}
+    days = {f"{one.born_on:%Y%m%d}" for one in cast.patients}
+
+    def names_patient(text: str) -> bool:
+        text = text.lower()
+        return any(word in text for word in words) or not days.isdisjoint(_EIGHT_DIGITS.findall(text))
+
+    return names_patient
 
 
 def _mails(folder: Path) -> Iterator[tuple[str, str]]:
     for file in folder.glob("*.eml"):
-        mail = email.message_from_bytes(file.read_bytes(), policy=email.policy.default)
+        mail = parsed(file.read_bytes())
         parts = [str(part.get_content()) for part in mail.walk() if part.get_content_maintype() == "text"]
         yield str(mail["X-PMP-Notice"]), "\n".join([str(mail["Subject"]), str(mail["To"]), *parts])
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import email
-import email.policy
 import re
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -20,6 +18,7 @@ from messages.dispenser import DispenserRegistered
 from messages.envelope import JSON
 from messages.message import Message
 from messages.patient import PatientMerged, PatientSplit
+from tests.helpers.mail_parser import parsed
 from tests.simulation.place import own_users
 from tests.simulation.sent import SENDERS, Sender, SentMessage
 from workers import factory
@@ -52,7 +51,7 @@ class Mailbox:
             self._take(file.read_bytes())
 
     def _take(self, content: bytes) -> None:
-        mail = email.message_from_bytes(content, policy=email.policy.default)
+        mail = parsed(content)
         body = mail.get_body(("plain",))
         for found in _LINKS.finditer(body.get_content() if body is not None else ""):
             whose = found["id"] if found["what"] == "verify" else str(mail["To"])
