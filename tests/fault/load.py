@@ -13,6 +13,8 @@ from tests.helpers.site import Counted, Site, example_ticket, until
 from workers.client import Publisher
 
 _AT_ONCE = 100
+SMALL_BATCHES = {"PMP_PREFETCH": "100"}
+"""With these settings a few hundred tickets are several batches. Each still takes the store's way for many rows."""
 
 
 def tickets(number: int) -> list[TicketOpened]:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import asyncpg
 
-from tests.fault.load import accounted, each_once, publish, settled, tickets
+from tests.fault.load import SMALL_BATCHES, accounted, each_once, publish, settled, tickets
 from tests.helpers.site import Site, is_server, locked, until
 
 LOCKED_SECONDS = 10.0
@@ -34,7 +34,8 @@ async def write_lock(store: str) -> AsyncIterator[None]:
 
 async def test_a_store_locked_for_ten_seconds_holds_the_work_up_and_kills_nothing(site: Site) -> None:
     """Under load, longer than SQLite waits by itself: nothing is settled meanwhile, then all is done, nothing dead."""
-    load = tickets(1000)
+    site.more = SMALL_BATCHES
+    load = tickets(300)
     await site.start("worker")
     await publish(site.amqp_url, load[:100])
     await until(lambda: settled(site.counted) == 100, "the first are done")

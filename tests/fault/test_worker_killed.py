@@ -7,12 +7,13 @@ import signal
 import pytest
 
 from messages.ticket import TicketOpened
-from tests.fault.load import accounted, each_once, publish, settled, tickets, under_load
+from tests.fault.load import SMALL_BATCHES, accounted, each_once, publish, settled, tickets, under_load
 from tests.helpers.site import Site, until
 
 
 async def test_a_worker_killed_in_mid_batch_loses_nothing_and_doubles_nothing(site: Site) -> None:
     """The worker is killed three times (SIGKILL) and started again. Every message has its effect once."""
+    site.more = SMALL_BATCHES
     load: list[TicketOpened] = []
     for _ in range(3):
         process = await site.start("worker")
@@ -28,7 +29,8 @@ async def test_a_worker_killed_in_mid_batch_loses_nothing_and_doubles_nothing(si
 @pytest.mark.parametrize("point", ["before_commit", "after_commit"])
 async def test_a_worker_killed_at_its_commit_has_each_effect_once(site: Site, point: str) -> None:
     """A kill before the commit leaves nothing. A kill after it leaves everything, and the redelivery is a duplicate."""
-    load = tickets(600)
+    site.more = SMALL_BATCHES
+    load = tickets(250)
     await publish(site.amqp_url, load)
     process = await site.launch("worker", struck=f"SIGKILL:{point}:2")
     assert await site.ended(process) == -signal.SIGKILL
