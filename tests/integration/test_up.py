@@ -22,6 +22,7 @@ import pytest
 from aio_pika.abc import AbstractChannel, AbstractQueue
 
 from messages.files.uploads import message_id_of
+from tests.helpers.forked import run_pmp
 from tests.helpers.servers import processes_of, starting_alone, wait_until
 from tests.helpers.sftp import Clients
 
@@ -87,10 +88,7 @@ def variables_in(file: Path) -> Mapping[str, str]:
 
 
 def pmp(folder: Path, variables: Mapping[str, str], *argv: str) -> tuple[int, str]:
-    done = subprocess.run(
-        [*PMP, *argv], capture_output=True, text=True, check=False, cwd=folder, env=environment(folder, **variables)
-    )
-    return done.returncode, done.stdout
+    return asyncio.run(run_pmp(argv, environment(folder, **variables), cwd=folder))[:2]
 
 
 @pytest.mark.timeout(600)
