@@ -28,6 +28,20 @@ from workers.web.serve import bound, serve
 from workers.web.snapshot import Snapshots
 
 ROOT = Path(__file__).parents[2]
+_FEATURES_OFF = (
+    # Each window would load Chromium's own toolbar as web pages. That takes a third of the time of a story.
+    "InitialWebUI", "PreloadTopChromeWebUI", "WebUIOmniboxAimPopup", "WebUIOmniboxFullPopup", "WebUIOmniboxPopup",
+    "WebUIReloadButton", "RenderDocument", "SpareRendererForSitePerProcess",
+    # This list replaces Playwright's, so it repeats that. Some of these features would call Google's servers.
+    "AimEnabled", "AvoidCorsURLLoaderRestartOnRedirect", "AvoidUnnecessaryBeforeUnloadCheckSync",
+    "DestroyProfileOnBrowserClose", "HttpsFirstBalancedModeAutoEnable", "HttpsUpgrades", "LensOverlay", "MediaRouter",
+    "NetworkTimeServiceQuerying", "OptimizationHints", "PaintHolding", "PreconnectToSearch",
+    "SuppressFullscreenFromUnfocusedView", "ThirdPartyStoragePartitioning", "Translate",
+)  # fmt: skip
+_FLAGS = (
+    "--no-sandbox", "--disable-gpu", "--disable-quic", f"--disable-features={','.join(_FEATURES_OFF)}",
+    "--kiosk", "--animation-duration-scale=0", "--in-process-gpu", "--disable-software-rasterizer",  # no window frame to draw
+)  # fmt: skip
 
 Rehearse = Callable[[Sequence[int]], Awaitable[Rehearsal]]
 
@@ -106,9 +120,7 @@ async def signed_in(opened: Chromium, site: Site, **options: Any) -> AsyncIterat
 @asynccontextmanager
 async def browser() -> AsyncIterator[Chromium]:
     async with async_playwright() as playwright:
-        opened = await playwright.chromium.launch(
-            **chromium(), args=["--no-sandbox", "--disable-gpu", "--disable-quic"]
-        )
+        opened = await playwright.chromium.launch(**chromium(), args=list(_FLAGS))
         try:
             yield opened
         finally:

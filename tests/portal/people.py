@@ -7,6 +7,8 @@ import re
 import secrets
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
+from email.utils import parsedate_to_datetime
+from functools import cache
 from hashlib import sha256
 
 from handlers.roles import standard_roles
@@ -23,7 +25,7 @@ from messages.identifiers import dea_is_valid, npi_is_valid
 from messages.list import ListRequested
 from messages.registration import RegistrationDocumentReceived, RegistrationEmailVerified, RegistrationSubmitted
 from messages.session import session_hash
-from notifier.folder import read_folder
+from notifier.folder import _read
 from workers.portal.cookies import BrowserSecret
 from workers.portal.sending import Sender
 
@@ -72,6 +74,12 @@ def _with_check_digit(start, digits, is_valid):
     return next(number for last in range(10) if is_valid(number := f"{start}{last}"))
 
 
+@cache
+def _mail_in(file, _changed_at):
+    """Parse each e-mail once. The stories share one folder, and look into it many times a second."""
+    return _read(file)
+
+
 @dataclass
 class People:
     """``site`` has a broker user that may send everything."""
@@ -95,7 +103,9 @@ class People:
     async def mails(self, address):
         """Return all e-mails that this address has so far."""
         await self.deliver()
-        return [mail for mail in read_folder(self.mail_folder) if address in mail.to]
+        mails = (_mail_in(file, file.stat().st_mtime_ns) for file in self.mail_folder.glob("*.eml"))
+        own = [mail for mail in mails if address in mail.to]
+        return sorted(own, key=lambda mail: (parsedate_to_datetime(mail.date), mail.id))
 
     async def mail(self, address, words=""):
         """Wait for an unread e-mail with these words in its subject or notice's name. It has subject, text and notice."""
@@ -107,7 +117,7 @@ class People:
                     return mail
         raise AssertionError(f"no new e-mail with {words!r}, only {[mail.subject for mail in mails]}")
 
-    tries = 200
+    tries = 600
 
     async def link(self, address, words=""):
         """Wait for such an e-mail, and return its first link to the portal."""

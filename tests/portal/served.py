@@ -1,4 +1,4 @@
-"""The site of the stories: one `pmp up` for all, and a Chromium for each."""
+"""The site of the stories: one `pmp up` and one Chromium for all, and new browser profiles for each."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from zoneinfo import ZoneInfo
 
 from handlers.policy import Policy
 from handlers.secrets import SealingKey
-from tests.helpers.console import browser, real_time
+from tests.helpers.console import real_time
 from tests.helpers.forked import Forked, run_pmp
 from tests.helpers.servers import wait_until
 from tests.helpers.site import until
@@ -77,6 +77,7 @@ class ServedSite:
     async def browser(self, person=None, **options):
         """Return a page in a new browser, in which this person is signed in."""
         context = await self.chromium.new_context(**{"base_url": self.url, "viewport": WIDE} | options)
+        self.stack.push_async_callback(context.close)
         if person is not None:
             await context.add_cookies(
                 [{"name": SESSION, "value": await self.cookie_of(person), "url": self.url, "httpOnly": True}]
@@ -100,11 +101,10 @@ class ServedSite:
 
 
 @asynccontextmanager
-async def served_site(folder, *, is_in_process=False):
+async def served_site(folder, chromium, *, is_in_process=False):
     """Provide the site that `pmp up` runs in this folder, or a portal in this process."""
     async with AsyncExitStack() as stack:
         people, env = await (_in_process if is_in_process else _beside_pmp_up)(stack, folder)
-        chromium = await stack.enter_async_context(browser())
         stack.push_async_callback(write_sheets, chromium)
         yield ServedSite(people, chromium, stack, folder, env)
 

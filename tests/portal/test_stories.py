@@ -8,8 +8,12 @@ import os
 from pathlib import Path
 
 import pytest
+import pytest_asyncio
 
+from tests.helpers.console import browser
 from tests.portal.served import pmp_up, served_site
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")  # Playwright's objects belong to one loop
 
 for file in sorted(Path(__file__).with_name("stories").glob("*.py")):
     pytest.register_assert_rewrite(name := f"tests.portal.stories.{file.stem}")
@@ -29,7 +33,13 @@ def _folder(request, tmp_path):
     return tmp_path if "PORTAL_IN_PROCESS" in os.environ else request.getfixturevalue("folder_of_site")
 
 
-@pytest.fixture
-async def site(_folder):
-    async with served_site(_folder, is_in_process="PORTAL_IN_PROCESS" in os.environ) as made:
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def chromium():
+    async with browser() as opened:
+        yield opened
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def site(_folder, chromium):
+    async with served_site(_folder, chromium, is_in_process="PORTAL_IN_PROCESS" in os.environ) as made:
         yield made
