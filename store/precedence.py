@@ -12,10 +12,11 @@ from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 
-_QUIET_SECONDS = 0.003
+QUIET_SECONDS = 0.003
 """The steps of one request follow each other within this time. A writer in another process tries the lock more often."""
 _CREDIT_SECONDS_MAX = 1.0  # Enough for the requests that gather behind the largest file.
 _LONG_SECONDS = 0.02  # After a shorter write, a pause would cost bulk work more than it gives to others.
+_PAUSE_SHARE, _PAUSE_SECONDS_MAX = 0.05, 0.05  # On a busy machine, another process may need so long to take the lock.
 
 _is_bulk = ContextVar("is_bulk", default=False)
 _reads_long = ContextVar("reads_long", default=False)
@@ -54,6 +55,10 @@ class Precedence:
     _quiet_at: float = 0.0
     _credit_seconds: float = 0.0
 
+    def is_anybody_waiting(self) -> bool:
+        """Tell whether other work uses the store, or waits for it."""
+        return self._urgent > 0
+
     @contextmanager
     def urgent(self) -> Iterator[None]:
         """Keep bulk writes waiting during this transaction, and for a moment after it."""
@@ -62,7 +67,7 @@ class Precedence:
             yield
         finally:
             self._urgent -= 1
-            self._quiet_at = time.monotonic() + _QUIET_SECONDS
+            self._quiet_at = time.monotonic() + QUIET_SECONDS
 
     @asynccontextmanager
     async def bulk_turn(self) -> AsyncIterator[None]:
@@ -70,11 +75,11 @@ class Precedence:
         async with self._turn:
             until = time.monotonic() + self._credit_seconds
             while (now := time.monotonic()) < until and (self._urgent or now < self._quiet_at):  # noqa: ASYNC110 - quiet is a span of time
-                await asyncio.sleep(_QUIET_SECONDS)
+                await asyncio.sleep(QUIET_SECONDS)
             try:
                 yield
             finally:
                 ended = time.monotonic()
                 self._credit_seconds = min(max(until - now, 0) + ended - now, _CREDIT_SECONDS_MAX)
                 if ended - now > _LONG_SECONDS:
-                    self._quiet_at = ended + _QUIET_SECONDS
+                    self._quiet_at = ended + min(max((ended - now) * _PAUSE_SHARE, QUIET_SECONDS), _PAUSE_SECONDS_MAX)

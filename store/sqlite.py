@@ -12,7 +12,9 @@ import os
 import sqlite3
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
-from contextlib import AsyncExitStack, contextmanager, nullcontext, suppress
+from contextlib import AsyncExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TypeVar, cast
 
@@ -20,6 +22,7 @@ import aiosqlite
 
 from messages.errors import Misconfigured, PmpError, StoreAway, StoreUnusable
 from store.age import refuse_newer_store
+from store.background import foreground, give_way, in_background
 from store.contract import Conflict, Row, Transaction, Value
 from store.precedence import Precedence, is_bulk, is_long_reader
 from store.requirements import refuse_old_sqlite
@@ -44,6 +47,19 @@ _CACHE_KIB = 8 * 1024  # A larger cache is not faster, because the kernel caches
 _WAL_PAGES_BEFORE_CHECKPOINT = 4000  # 16 MiB. More pages make the file large, fewer pages slow down the writer.
 
 
+@dataclass(frozen=True, slots=True)
+class _Patience:
+    """How a write waits for the lock of another process: how often it tries, when it lets others try, and when it gives up."""
+
+    retry_seconds: float = _RETRY_SECONDS
+    steps_aside: Callable[[], bool] = lambda: False
+    until: float = field(default_factory=lambda: time.monotonic() + _BUSY_SECONDS)
+
+
+class _SteppedAside(Exception):
+    """A bulk write has not begun, and leaves the writer's thread to somebody who waits."""
+
+
 class SqliteTransaction(Transaction):
     """An open transaction. It runs in the thread of its connection."""
 
@@ -56,6 +72,7 @@ class SqliteTransaction(Transaction):
 
     async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
+        give_way()
         found = self._statements[statement]
         before = self._connection.total_changes
         rows = self._connection.execute(found.sql, found.ordered(values)).fetchall()
@@ -113,16 +130,27 @@ class SqliteStore:
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
         if is_bulk():
-            async with self._precedence.bulk_turn():
-                return await _in_thread(self._writer, lambda connection: _write(connection, unit, _BULK_RETRY_SECONDS))
-        with self._precedence.urgent():
+            return await self._write_bulk(unit)
+        with self._precedence.urgent(), foreground():
             return await _in_thread(self._writer, lambda connection: _write(connection, unit))
+
+    async def _write_bulk(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        """Write when it is this write's turn. It runs in the foreground, because whoever comes next waits for its end."""
+        patience = None
+        while True:
+            async with self._precedence.bulk_turn():
+                patience = patience or _Patience(_BULK_RETRY_SECONDS, self._precedence.is_anybody_waiting)
+                with suppress(_SteppedAside), foreground():
+                    return await _in_thread(self._writer, partial(_write, unit=unit, patience=patience))
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``."""
-        reader = self._long_reader if is_long_reader() else self._reader
-        with nullcontext() if is_bulk() else self._precedence.urgent():
-            return await _in_thread(reader, lambda connection: _read(connection, unit))
+        if is_long_reader() and self._long_reader is not self._reader:
+            return await _in_thread(self._long_reader, lambda connection: in_background(_read, connection, unit))
+        if is_bulk():
+            return await _in_thread(self._reader, lambda connection: _read(connection, unit))
+        with self._precedence.urgent(), foreground():
+            return await _in_thread(self._reader, lambda connection: _read(connection, unit))
 
     async def migrate(self) -> Sequence[str]:
         """Implement ``Store.migrate``."""
@@ -241,20 +269,22 @@ def _prepare_writer(connection: sqlite3.Connection) -> None:
     connection.execute(f"PRAGMA wal_autocheckpoint={_WAL_PAGES_BEFORE_CHECKPOINT}")
 
 
-def _execute_when_free(connection: sqlite3.Connection, sql: str, retry_seconds: float = _RETRY_SECONDS) -> None:
+def _execute_when_free(connection: sqlite3.Connection, sql: str, patience: _Patience | None = None) -> None:
     """Run a statement that needs the lock of the file. Wait if another process has it.
 
     SQLite can wait itself, but it tries only every 0.1 s. Of two busy workers, one would then hardly get the lock. SQLite also
     does not wait if two processes open the same new file.
     """
-    until = time.monotonic() + _BUSY_SECONDS
+    patience = patience or _Patience()
     while True:
         try:
             connection.execute(sql)
         except sqlite3.OperationalError as error:
-            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY or time.monotonic() > until:
+            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY or time.monotonic() > patience.until:
                 raise
-            time.sleep(retry_seconds)
+            if patience.steps_aside():
+                raise _SteppedAside from None
+            time.sleep(patience.retry_seconds)
         else:
             return
 
@@ -283,8 +313,8 @@ def _copy(connection: sqlite3.Connection, file: Path) -> None:
 
 
 @contextmanager
-def _transaction(connection: sqlite3.Connection, retry_seconds: float = _RETRY_SECONDS) -> Iterator[None]:
-    _execute_when_free(connection, "BEGIN IMMEDIATE", retry_seconds)
+def _transaction(connection: sqlite3.Connection, patience: _Patience | None = None) -> Iterator[None]:
+    _execute_when_free(connection, "BEGIN IMMEDIATE", patience)
     try:
         yield
         connection.execute("COMMIT")
@@ -295,9 +325,9 @@ def _transaction(connection: sqlite3.Connection, retry_seconds: float = _RETRY_S
 
 
 def _write(
-    connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]], retry_seconds: float = _RETRY_SECONDS
+    connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]], patience: _Patience | None = None
 ) -> T:
-    with _transaction(connection, retry_seconds):
+    with _transaction(connection, patience):
         return _run_unit(unit, connection)
 
 

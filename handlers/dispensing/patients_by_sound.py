@@ -8,6 +8,7 @@ from zlib import crc32
 
 from handlers.names import sound_of, surname
 from messages.asap.values import Memo
+from store.background import giving_way
 from store.dispensing.dispensations import Content
 from store.dispensing.unread_persons import Packed, Written, pack
 
@@ -23,7 +24,7 @@ def patients_by_sound(runs: Iterable[Iterable[Content]]) -> Packed:
     """Return the patients of some runs of records, as they are stored."""
     of_last, of_first = Memo(_of_last_name), Memo(_of_name)
     by_sound: dict[int, list[Written]] = {}
-    for written in dict.fromkeys(content[_PATIENT] for run in runs for content in run):
+    for written in giving_way(dict.fromkeys(content[_PATIENT] for run in runs for content in run), every=256):
         by_sound.setdefault(of_last[written[0]] + of_first[written[1]], []).append(written)
     return pack(by_sound)
 

@@ -33,6 +33,7 @@ from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
+from store.background import off_the_loop
 from store.contract import as_moment
 from store.dispensing import dispensations, dispensers, registrants, submissions, unread_persons
 from store.dispensing.dispensations import Counts
@@ -131,7 +132,7 @@ async def _check(context: AnyContext, read: ReadSubmission) -> tuple[Sequence[So
         register_checks.source((one.dea, one.npi, one.ncpdp), _dispenser_type(one), context.envelope.sender)
         for one in read.pharmacies
     ]
-    return sources, CheckedSubmission(read, register_checks, sources)
+    return sources, await off_the_loop(partial(CheckedSubmission, read, register_checks, sources))
 
 
 def _dispenser_type(pharmacy: Pharmacy) -> str:

@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from handlers.names import sounds_of
 from handlers.reviews.projection import identity_in, record_in
+from store.background import giving_way
 from store.history.identities import IdentityRow
 from store.reviews.projection_progress import Page
 from store.reviews.reviews import Review
@@ -44,7 +45,7 @@ class Backlog:
         self.upto = page.upto
         self.late += page.late
         self._new += [(one.patient_key, one) for one in page.reviews]
-        for row in page.records:
+        for row in giving_way(page.records):
             record, (state, revision, known_as) = record_in(row), row[-3:]
             if revision > 1:
                 self._changed[record.key] = record if state == "active" else None

@@ -9,6 +9,7 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
+from store.background import giving_way
 from store.contract import Transaction
 
 _LAST: Final = 2**31 - 1
@@ -24,7 +25,7 @@ Packed = Sequence[tuple[int, str]]
 def pack(by_sound: Mapping[int, Sequence[Written]]) -> Packed:
     """Return the rows for the patients of one message."""
     sounds, rows = sorted(by_sound), []
-    for start in range(0, len(sounds), _SOUNDS_A_ROW):
+    for start in giving_way(range(0, len(sounds), _SOUNDS_A_ROW)):
         some = sounds[start : start + _SOUNDS_A_ROW]
         persons = json.dumps({sound: by_sound[sound] for sound in some}, separators=(",", ":"), check_circular=False)
         rows.append((_LAST if some[-1] == sounds[-1] else some[-1], persons))

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from typing import ParamSpec, TypeVar
 
+from store.background import in_background
 from store.precedence import is_bulk
 
 Parameters = ParamSpec("Parameters")
@@ -26,7 +28,7 @@ class PreparingThreads(ThreadPoolExecutor):
     ) -> Future[Result]:
         """Run the function in a thread for the calling task's kind of work."""
         if is_bulk():
-            return self._bulk.submit(function, *arguments, **named)
+            return self._bulk.submit(in_background, partial(function, *arguments, **named))
         return super().submit(function, *arguments, **named)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:

@@ -28,6 +28,7 @@ from handlers.reviews.projection import (
     write_new,
 )
 from handlers.reviews.rekeying import find_moves, write_moves
+from store.background import off_the_loop
 from store.contract import Conflict, Store, Transaction
 from store.history import identities
 from store.reviews import projection_progress, rekeying, treatments
@@ -183,7 +184,7 @@ class TreatmentsProjection:
         backlog = Backlog(after)
         while backlog.upto < upto and len(backlog) < _BACKLOG_MAX:
             next_page = partial(projection_progress.page, after=backlog.upto, upto=upto, most=_PAGE_RECORDS)
-            backlog.add(await self.store.read(next_page))
+            await off_the_loop(partial(backlog.add, await self.store.read(next_page)))
         return backlog
 
     async def _apply(self, backlog: Backlog, *, is_rebuild: bool, may_exist: bool) -> None:

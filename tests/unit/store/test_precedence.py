@@ -1,7 +1,9 @@
 """People get SQLite's writer and reader before bulk work does, and bulk work still ends."""
 
 import asyncio
+import sqlite3
 import threading
+from contextlib import closing
 
 import pytest
 
@@ -72,3 +74,23 @@ async def test_bulk_work_goes_on_although_people_never_pause():
                     await asyncio.sleep(0.005)
                     turns += 1
     assert turns == 3
+
+
+async def test_a_person_passes_a_bulk_write_that_waits_for_another_process(sqlite):
+    order = []
+
+    async def write(name):
+        async def unit(tx):
+            order.append(name)
+
+        await sqlite.write(unit)
+
+    with closing(sqlite3.connect(sqlite.path, isolation_level=None)) as other:
+        other.execute("BEGIN IMMEDIATE")
+        with bulk_work():
+            file = asyncio.create_task(write("file"))
+        await asyncio.wait([file], timeout=0.05)
+        login = asyncio.create_task(write("login"))
+        await asyncio.wait([login], timeout=0.3)
+    await asyncio.gather(file, login)
+    assert order == ["login", "file"]

@@ -1,0 +1,95 @@
+"""Let the threads of bulk work pause while somebody waits for this process.
+
+Only one thread at a time runs Python. A request gives up that right at each statement, row and network call, and then waits
+for a thread that computes. So it is not enough to parse a file in another thread: that thread must also step aside.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import ParamSpec, TypeVar
+
+from store.precedence import QUIET_SECONDS, is_bulk
+
+Parameters = ParamSpec("Parameters")
+T = TypeVar("T")
+
+_PAUSE_FACTOR = 3  # So bulk work gets a quarter of the time, however busy the process is.
+_PAUSE_SECONDS_MAX = 3.0  # Longer than the transaction of the largest file.
+
+
+@dataclass(slots=True)
+class _Foreground:
+    """The work that others step aside for. Only event loops change this."""
+
+    running: set[object]
+    quiet_at: float = 0.0
+
+
+class _Thread(threading.local):
+    """Whether this thread works in the background, and for how long it may pause."""
+
+    is_background = False
+    credit_seconds = 0.0
+    counted_at = 0.0
+
+
+_foreground, _thread = _Foreground(set()), _Thread()
+
+
+@contextmanager
+def foreground() -> Iterator[None]:
+    """Keep the background threads pausing during this block, and for a moment after it."""
+    _foreground.running.add(token := object())
+    try:
+        yield
+    finally:
+        _foreground.quiet_at = time.monotonic() + QUIET_SECONDS
+        _foreground.running.discard(token)
+
+
+def in_background(function: Callable[Parameters, T], /, *arguments: Parameters.args, **named: Parameters.kwargs) -> T:
+    """Call a function that may pause in ``give_way``. The calling thread must hold nothing that others wait for."""
+    _thread.is_background = True
+    try:
+        return function(*arguments, **named)
+    finally:
+        _thread.is_background = False
+
+
+async def off_the_loop(function: Callable[[], T]) -> T:
+    """Compute for bulk work without blocking the event loop. A transaction may await this: on SQLite it has its own thread."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return function()
+    return await asyncio.to_thread(in_background, function) if is_bulk() else function()
+
+
+def give_way() -> None:
+    """Pause while there is work in the foreground. Outside ``in_background``, do nothing."""
+    if not _thread.is_background or not _is_busy():
+        return
+    now = time.monotonic()
+    until = now + min(_thread.credit_seconds + (now - _thread.counted_at) * _PAUSE_FACTOR, _PAUSE_SECONDS_MAX)
+    while _is_busy() and time.monotonic() < until:
+        time.sleep(QUIET_SECONDS)
+    _thread.counted_at = time.monotonic()
+    _thread.credit_seconds = until - _thread.counted_at
+
+
+def giving_way(items: Iterable[T], every: int = 32) -> Iterator[T]:
+    """Yield the items, and give way after every so many. These should take less than a millisecond."""
+    for place, item in enumerate(items, start=1):
+        yield item
+        if not place % every:
+            give_way()
+
+
+def _is_busy() -> bool:
+    return bool(_foreground.running) or time.monotonic() < _foreground.quiet_at

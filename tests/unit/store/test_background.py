@@ -1,0 +1,47 @@
+"""Bulk work steps aside while somebody waits for this process, but not for ever."""
+
+import asyncio
+import threading
+
+from store import background
+from store.background import foreground, give_way, giving_way, in_background, off_the_loop
+from store.precedence import bulk_work
+
+
+async def test_a_background_thread_pauses_until_the_foreground_is_done():
+    begun, read = threading.Event(), []
+
+    def parse():
+        for number in giving_way(range(6), every=2):
+            read.append(number)
+            begun.set()
+
+    with foreground():
+        with bulk_work():
+            parsing = asyncio.create_task(off_the_loop(parse))
+        await asyncio.to_thread(begun.wait, 20)
+        assert not (await asyncio.wait([parsing], timeout=0.05))[0]
+        assert len(read) <= 2
+    await parsing
+    assert read == [*range(6)]
+
+
+def test_it_goes_on_although_the_foreground_never_rests(monkeypatch):
+    monkeypatch.setattr(background, "_PAUSE_SECONDS_MAX", 0.01)
+    with foreground():
+        assert in_background(lambda: sum(giving_way(range(100), every=1))) == 4950
+
+
+def test_no_other_thread_pauses(monkeypatch):
+    in_background(give_way)
+    pauses = []
+    monkeypatch.setattr(background.time, "sleep", pauses.append)
+    with foreground():
+        give_way()
+    assert pauses == []
+
+
+async def test_only_bulk_work_leaves_the_event_loop():
+    assert await off_the_loop(threading.get_ident) == threading.get_ident()
+    with bulk_work():
+        assert await off_the_loop(threading.get_ident) != threading.get_ident()
