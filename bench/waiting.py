@@ -8,7 +8,7 @@ import json
 import os
 import random
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import date
@@ -34,7 +34,8 @@ from workers.history_client import HistoryClient
 from workers.settings import load_settings
 
 _FILES, _PEOPLE = 10, 2_000
-_HISTORIES_A_SECOND, _LOGINS_A_SECOND = 8, 1
+_PAUSE_FACTOR = 8
+"""Histories come so often that they take an eighth of the time, and so do logins. So a slow machine is not overloaded by them."""
 _KEY: Final = bytes(range(32))
 _VAULT: Final = Vault({"bench": _KEY})
 _PASSWORD: Final = "Plain-Bench-Horse-7"
@@ -64,6 +65,7 @@ async def _measure(layout: str, site: Site, bodies: Sequence[bytes], size: Size,
     )
     async with site.running(*processes, **_SETTINGS) as portal:
         users = _Users(site, portal, size.big_file_records)
+        await users.find_pace()
         idle = await users.work_during(asyncio.sleep(size.seconds))
         began = time.monotonic()
         busy = await users.work_during(users.send(bodies[:_FILES]))
@@ -111,6 +113,13 @@ class _Users:
     """The files that are accepted, the newest last."""
     _numbers: count[int] = field(default_factory=count)
 
+    _pauses: dict[str, float] = field(default_factory=dict)
+
+    async def find_pace(self) -> None:
+        """Choose the time between two questions from the time of an answer."""
+        for name, times in (("history", 20), ("login", 3)):
+            self._pauses[name] = _p50([await self._timed(name) for _ in range(times)]) * _PAUSE_FACTOR / 1000
+
     async def send(self, bodies: Sequence[bytes]) -> None:
         """Publish the files at once, and return when all are accepted."""
         await fill(self.site.stage.amqp_url, FILE_KIND, bodies)
@@ -123,21 +132,24 @@ class _Users:
         """Return the milliseconds that each history and login took which began during the work."""
         task, taken = asyncio.ensure_future(work), {"history": list[float](), "login": list[float]()}
 
-        async def timed(name: str, ask: Callable[[int], Awaitable[None]]) -> None:
-            began = time.monotonic()
-            await ask(next(self._numbers))
-            taken[name].append((time.monotonic() - began) * 1000)
+        async def ask(name: str) -> None:
+            taken[name].append(await self._timed(name))
 
-        async def repeat(name: str, ask: Callable[[int], Awaitable[None]], a_second: int) -> None:
+        async def repeat(name: str) -> None:
             while not task.done():
-                tasks.create_task(timed(name, ask))
-                await asyncio.sleep(1 / a_second)
+                tasks.create_task(ask(name))
+                await asyncio.sleep(self._pauses[name])
 
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(repeat("history", self._search, _HISTORIES_A_SECOND))
-            tasks.create_task(repeat("login", self._log_in, _LOGINS_A_SECOND))
+            for name in taken:
+                tasks.create_task(repeat(name))
         await task
         return taken
+
+    async def _timed(self, name: str) -> float:
+        began = time.monotonic()
+        await (self._search if name == "history" else self._log_in)(next(self._numbers))
+        return (time.monotonic() - began) * 1000
 
     async def _search(self, number: int) -> None:
         """Ask in turn for a patient of the newest file, one with a mistyped year of birth, nobody, and an old patient."""
