@@ -46,8 +46,3 @@ async def of_sound(tx: Transaction, seqs: Collection[int], sound: int) -> list[W
     """Return the patients of these messages whose names have this sound."""
     rows = await tx.rows("unread.of_sound", seqs=json.dumps(sorted(seqs)), sound=sound, pattern=f'%"{sound}":%')
     return [one for row in rows for one in json.loads(row["persons"]).get(str(sound), ())]
-
-
-async def forget_read(tx: Transaction) -> None:
-    """Delete the patients of the messages that the projection has read."""
-    await tx.run("unread.forget_read")

@@ -17,7 +17,6 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Row, Transaction, as_text
-from store.dispensing import unread_persons
 from store.reviews.reviews import Review, review_from_row
 from store.reviews.treatments import RecordKey
 
@@ -113,7 +112,7 @@ async def pass_to(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:
     """Store that all messages up to ``upto`` are read, except the late ones."""
     await tx.run("stream.pass_to", upto=upto)
     await tx.insert_all("stream.keep_late", [(seq,) for seq in late])
-    await unread_persons.forget_read(tx)
+    await tx.run("unread.forget_read")
 
 
 async def late(tx: Transaction, *, most: int) -> list[int]:
@@ -124,7 +123,7 @@ async def late(tx: Transaction, *, most: int) -> list[int]:
 async def forget_late(tx: Transaction, seq: int) -> None:
     """Store that a late message is read."""
     await tx.run("stream.forget_late", seq=seq)
-    await unread_persons.forget_read(tx)
+    await tx.run("unread.forget_read")
 
 
 async def begin_again(tx: Transaction) -> None:

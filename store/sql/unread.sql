@@ -17,6 +17,7 @@ CROSS JOIN LATERAL (SELECT persons FROM unread_persons WHERE seq = CAST(m.value 
 WHERE p.persons LIKE :pattern
 
 -- name: forget_read
+-- Deletes the patients of the messages that the projection has read.
 DELETE FROM unread_persons WHERE seq IN (
     SELECT p.seq FROM unread_persons AS p WHERE p.upto_sound = 2147483647
         AND p.seq <= (SELECT passed_seq FROM projections WHERE name = 'treatments')
