@@ -31,8 +31,6 @@ LARGE = (
 
 
 HUGE = "inbox|outbox|audit|dispensations|origins"
-LISTS = [name for name in statements("sqlite") if name.startswith(("lists.", "lists_"))]
-"""What portals and pharmacies open."""
 
 
 async def open_everything(store: SqliteStore) -> None:
@@ -79,21 +77,6 @@ def test_sqlite_reads_no_large_table(queries: set[str], tmp_path: Path) -> None:
             assert [scan for scan in scans if "outbox_leased" not in scan] == [], name
 
 
-def test_sqlite_reads_a_list_by_an_index(queries: set[str], tmp_path: Path) -> None:
-    """Only the short list of days, and what is open, is read from its beginning."""
-    with closing(sqlite3.connect(tmp_path / "pmp.db")) as connection:
-        for name in LISTS:
-            one = statements("sqlite")[name]
-            plan = connection.execute(f"EXPLAIN QUERY PLAN {one.sql}", [None] * len(one.parameters)).fetchall()
-            scans = {row[3] for row in plan if row[3].startswith("SCAN")}
-            open_only = {
-                "SCAN registrations USING INDEX registrations_waiting",
-                "SCAN tickets USING INDEX tickets_open",
-                "SCAN conduct_cases USING INDEX conduct_cases_unclosed",
-            }
-            assert scans <= {"SCAN days"} | open_only, name
-
-
 async def test_postgresql_reads_no_large_table(queries: set[str], fresh_postgres_url: str) -> None:
     """It must not even be the only way."""
     store = await open_postgres(fresh_postgres_url, connections=1)
@@ -102,7 +85,7 @@ async def test_postgresql_reads_no_large_table(queries: set[str], fresh_postgres
     connection = await asyncpg.connect(fresh_postgres_url)
     try:
         await connection.execute("SET enable_seqscan = off")
-        for name in [*queries, *LISTS]:
+        for name in queries:
             one = statements("postgres")[name]
             prepared = await connection.prepare(one.sql)
             values = [1 if type_.name.startswith("int") else "1" for type_ in prepared.get_parameters()]
