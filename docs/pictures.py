@@ -33,7 +33,7 @@ async def take() -> None:
     with tempfile.TemporaryDirectory() as folder:
         async with (
             sqlite_store(Path(folder) / "pmp.db") as store, served_console(store, rehearse, lambda: NOW) as site,
-            browser() as opened, signed_in(opened, site, viewport={"width": 1000, "height": 640}) as page,
+            browser() as opened, signed_in(opened, site, viewport={"width": 1100, "height": 680}) as page,
         ):  # fmt: skip
             await store.write(lambda tx: at_night(tx, NOW))
             ((cause,),) = await rows(store, "SELECT DISTINCT cause FROM dead_letters WHERE kind = 'review.recorded'")
@@ -41,9 +41,9 @@ async def take() -> None:
             await page.screenshot(path=FOLDER / "now.png")
             await page.goto(f"/failures/{cause}")
             await page.click("text=Rehearse 200")
-            await page.set_viewport_size({"width": 1000, "height": 800})
+            await page.set_viewport_size({"width": 1100, "height": 800})
             await page.screenshot(path=FOLDER / "cause.png")
-            await page.set_viewport_size({"width": 1000, "height": 640})
+            await page.set_viewport_size({"width": 1100, "height": 680})
             await page.goto("/outgoing")
             await page.screenshot(path=FOLDER / "outgoing.png")
 

@@ -9,17 +9,18 @@ from typing import Final
 from messages.message import kinds
 from store.contract import Store, Transaction
 from store.messaging import message_search
-from store.messaging.message_search import UNKNOWN_KIND, Found, Search, WrongFilter
+from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Found, Search, WrongFilter
 
 FIELDS: Final = ("kind", "sender", "state", "since", "until", "before")
 STATES: Final[Mapping[str, str]] = {
+    "received": RECEIVED,
     "done": "done",
     "refused": "refused",
     "waiting": "waiting",
     "failed": "dead",
     "discarded": "discarded",
 }
-"""The word that operators read and type for each state of the inbox."""
+"""The word that operators read and type for each state."""
 CUT_SHORT: Final = (
     "The search was cut short, so messages may be missing. There are too many kinds and senders to search at once. "
     "Choose a kind, and a sender if you can."
@@ -62,7 +63,7 @@ async def read_filters(tx: Transaction, typed: Mapping[str, str], zone: tzinfo) 
 async def _is_sender(tx: Transaction, name: str) -> bool:
     if len(name) > _NAME_LENGTH_MAX or not name.isprintable():
         return False
-    return await message_search.senders(tx, first=name, limit=1) == [name]
+    return await message_search.is_sender(tx, name)
 
 
 def _moment(field: str, text: str, zone: tzinfo, *, fold: int) -> datetime | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final, get_args
 
@@ -21,6 +21,8 @@ from store.operations import message_history
 
 UNKNOWN_KIND: Final = "unknown"
 """Stands for all kinds that we do not have."""
+RECEIVED: Final = "received"
+"""The state of a message in the backlog, which is not in the inbox yet."""
 KINDS_MAX: Final = 1_000
 """Senders choose the names of kinds, so a faulty one could make any number of them."""
 GROUPS_MAX: Final = 20_000
@@ -52,9 +54,9 @@ class Search:
 
 @dataclass(frozen=True, slots=True)
 class ListedMessage:
-    """One message of a list."""
+    """One message of a list. In the backlog it has no ``seq`` yet."""
 
-    seq: int
+    seq: int | None
     kind: str
     state: str
     sender: str
@@ -71,14 +73,40 @@ class Found:
     """What to ask for to get the next page. None on the last one."""
     is_cut_short: bool
     """Whether some groups were not searched. Then messages may be missing, also from an empty page."""
+    in_backlog: int = 0
+    """How many more messages match that wait in the backlog. The state ``received`` lists them."""
 
 
 async def find(tx: Transaction, search: Search, *, before: int | None = None, limit: int) -> Found:
-    """Return the newest messages that match. ``before`` is the number of the last message of the previous page.
+    """Return the newest messages that match. ``before`` is ``next_before`` of the previous page.
 
     Raises:
         WrongFilter: there is no message with the number ``before``.
     """
+    if search.state == RECEIVED:
+        rows = await _in_backlog(tx, search, before=before, limit=limit + 1)
+        messages = [read(ListedMessage, row, seq=None, state=RECEIVED) for row in rows[:limit]]
+        return Found(messages, rows[limit - 1]["no"] if len(rows) > limit else None, is_cut_short=False)
+    found = await _in_inbox(tx, search, before=before, limit=limit)
+    rows = await _in_backlog(tx, search, before=None, limit=1) if search.state in ("", "waiting") else ()
+    return replace(found, in_backlog=rows[0]["number"]) if rows else found
+
+
+async def _in_backlog(tx: Transaction, search: Search, *, before: int | None, limit: int) -> Sequence[Row]:
+    is_unknown = search.kind == UNKNOWN_KIND
+    return await tx.rows(
+        "message_search.backlog",
+        kind="" if is_unknown else search.kind,
+        other_than=json.dumps(list(kinds()) if is_unknown else []),
+        sender=search.sender,
+        since=as_text(search.since) if search.since else "",
+        until=as_text(search.until) if search.until else _END_OF_TIME,
+        before=before or 1 << 62,
+        most=limit,
+    )
+
+
+async def _in_inbox(tx: Transaction, search: Search, *, before: int | None, limit: int) -> Found:
     if search == Search():
         rows = await message_history.newest(tx, before=before or 1 << 62, most=limit + 1)
         return _page(rows, limit, is_cut_short=False)
@@ -104,6 +132,13 @@ async def find(tx: Transaction, search: Search, *, before: int | None = None, li
     # A group can reach the page only if its newest message does.
     leading = [(row["kind"], row["state"], row["sender"]) for row in await newest(groups, each=1)]
     return _page(await newest(leading, each=limit + 1), limit, is_cut_short=is_cut_short)
+
+
+async def is_sender(tx: Transaction, name: str) -> bool:
+    """Return whether the inbox or the backlog has a message from this sender."""
+    if await senders(tx, first=name, limit=1) == [name]:
+        return True
+    return bool(await _in_backlog(tx, Search(sender=name), before=None, limit=1))
 
 
 async def senders(tx: Transaction, *, first: str = "", limit: int) -> list[str]:

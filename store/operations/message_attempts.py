@@ -54,6 +54,7 @@ class PastAttempt:
 async def attempts_of(tx: Transaction, message: Row, *, last_cause: str) -> tuple[PastAttempt, ...]:
     """Return the attempts in order. ``last_cause`` is the reason that a finished message was answered with."""
     logged = await tx.rows("attempt_log.of_message", sender=message["sender"], message_id=message["message_id"])
+    logged = [row for row in logged if not _is_of_duplicate(row, message)]
     letters = await tx.rows("dead_letters.of_message", seq=message["seq"])
     found = [*map(_logged, logged), *(one for letter in letters for one in _of_letter(letter))]
     found.sort(key=lambda one: one.at or as_moment(message["received_at"]))
@@ -67,6 +68,12 @@ async def attempts_of(tx: Transaction, message: Row, *, last_cause: str) -> tupl
     if await tx.row("attempt_log.covers", seq=message["seq"]) is None or not (logged or _is_plain(message, letters)):
         return (PastAttempt(None, "not_recorded", _CAUSES["not_recorded"]), *found)
     return tuple(_numbered(found))
+
+
+def _is_of_duplicate(row: Row, message: Row) -> bool:
+    """Return whether an attempt began after the message had its outcome. A repeated file takes a turn like any other."""
+    settled_at = message["settled_at"] or message["received_at"]
+    return bool(row["outcome"] == "begun" and message["state"] != "waiting" and row["noted_at"] > settled_at)
 
 
 def _is_plain(message: Row, letters: Sequence[Row]) -> bool:

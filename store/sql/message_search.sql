@@ -66,3 +66,17 @@ FROM jsonb_array_elements(CAST(:groups AS jsonb)) AS asked, LATERAL (
         AND i.received_at >= :since AND (i.received_at, i.seq) < (:before_at, :before_seq)
     ORDER BY i.received_at DESC, i.seq DESC LIMIT :each) AS m
 ORDER BY m.received_at DESC, m.seq DESC LIMIT :most
+
+-- name: backlog sqlite
+-- The newest messages that wait for their sender's turn, each with the number of all that match. An empty parameter selects
+-- all. The backlog has a fixed limit, so it needs no index for this.
+SELECT no, kind, sender, message_id, received_at, count(*) OVER () AS number FROM backlog
+WHERE (:kind = '' OR kind = :kind) AND kind NOT IN (SELECT value FROM json_each(:other_than))
+    AND (:sender = '' OR sender = :sender) AND received_at >= :since AND received_at < :until AND no < :before
+ORDER BY no DESC LIMIT :most
+
+-- name: backlog postgres
+SELECT no, kind, sender, message_id, received_at, count(*) OVER () AS number FROM backlog
+WHERE (:kind = '' OR kind = :kind) AND kind NOT IN (SELECT jsonb_array_elements_text(CAST(:other_than AS jsonb)))
+    AND (:sender = '' OR sender = :sender) AND received_at >= :since AND received_at < :until AND no < :before
+ORDER BY no DESC LIMIT :most

@@ -22,7 +22,7 @@ from workers.consuming.rehearsal import rehearse
 from workers.web.console.app import ROUTES
 from workers.web.role import new_link
 
-SCREENS: tuple[tuple[int, Literal["light", "dark"]], ...] = ((1200, "light"), (390, "dark"))
+SCREENS: tuple[tuple[int, Literal["light", "dark"]], ...] = ((1200, "light"), (360, "dark"))
 __all__ = ["bench", "threads"]  # fixtures
 ROOT = Path(__file__).parents[2]
 

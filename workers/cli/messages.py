@@ -24,7 +24,7 @@ async def messages(
     state: Annotated[str, Parameter(help=f"Only in this state: {', '.join(STATES)}.")] = "",
     since: Annotated[str, Parameter(help=f"Only those received at or after this time: {_TIME}")] = "",
     until: Annotated[str, Parameter(help="Only those received before this time.")] = "",
-    before: Annotated[str, Parameter(help="The next page: the number of the last message that was listed.")] = "",
+    before: Annotated[str, Parameter(help="The next page: the number that the previous one gave.")] = "",
     most: Annotated[int, Parameter(help="The size of a page.", validator=validators.Number(gte=1, lte=500))] = 50,
     json: AsJson = False,
 ) -> int:
@@ -44,7 +44,7 @@ async def messages(
     else:
         rows = [
             [
-                one.seq,
+                one.seq or "",
                 moment(as_text(one.received_at)),
                 _WORDS[one.state],
                 shown_kind(one.kind),
@@ -53,8 +53,10 @@ async def messages(
             ]
             for one in found.messages
         ]
-        empty = "not known" if found.is_cut_short else "none match"
+        empty = "not known" if found.is_cut_short else "none processed" if found.in_backlog else "none match"
         print_table("Messages", ["no", "received", "state", "kind", "sender", "message"], rows, empty=empty)
+        if found.in_backlog:
+            say_folded(f"→ Received, but not processed yet: {found.in_backlog:,}. `--state received` lists them.")
         if found.next_before is not None:
             say_folded(f"→ There are more: run the same command with `--before {found.next_before}`")
     if found.is_cut_short:

@@ -9,7 +9,7 @@ from itertools import product
 import pytest
 
 from messages.envelope import Envelope
-from store.messaging import inbox, message_search
+from store.messaging import backlog, inbox, message_search
 from store.messaging.message_search import Search
 from store.operations import attempt_log, retention
 from tests.conformance.examples import NOW
@@ -91,3 +91,21 @@ async def test_attempts_leave_with_their_message(store):
 
     await store.write(unit)
     assert await rows(store, "SELECT message_id, outcome FROM attempt_log") == [("new", "failed")]
+
+
+async def test_the_backlog_is_counted_and_listed_apart(store):
+    senders = ["elm", "oak", "elm", "elm"]
+    files = [Envelope(f"f{place}", "dispensation.file_submitted", name, b"x") for place, name in enumerate(senders)]
+    arrivals = [backlog.Arrival(one, NOW + place * HOUR) for place, one in enumerate(files)]
+    await store.write(lambda tx: backlog.put_all(tx, "pmp.files", arrivals))
+
+    async def unit(tx):
+        searches = (Search(), Search(sender="elm", since=NOW + HOUR), Search(state="done"), Search(kind="unknown"))
+        assert [(await message_search.find(tx, one, limit=2)).in_backlog for one in searches] == [4, 2, 0, 0]
+        search = Search("dispensation.file_submitted", "elm", "received")
+        first = await message_search.find(tx, search, limit=2)
+        second = await message_search.find(tx, search, before=first.next_before, limit=2)
+        assert [one.message_id for one in (*first.messages, *second.messages)] == ["f3", "f2", "f0"]
+        assert second.next_before is None
+
+    await store.read(unit)

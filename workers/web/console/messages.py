@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from starlette.responses import Response
 
-from store.contract import Row
+from store.contract import Row, Transaction
 from store.messaging import dead_letters
-from store.operations import message_history
+from store.messaging.message_search import RECEIVED, ListedMessage
+from store.operations import message_history, unprocessed
 from store.operations.message_attempts import WORDS, PastAttempt
+from store.operations.message_history import MessageHistory
+from store.operations.unprocessed import Received
 from workers.operator_actions import (
     DISCARD,
     REPLAY,
@@ -23,6 +26,11 @@ from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit
 
 _FOUND_MAX: Final = 20
+_NOT_RECEIVED: Final = "Nothing with this id, number or file name has been received."
+_NOT_PROCESSED: Final = (
+    "No processed message has this id, number or file name. "
+    "It may be in a file that waits: only its message id finds that."
+)
 REVEALED_SECONDS: Final = 120
 _WORDS = {"dead": "failed", "deferred": "waits"}
 """Words of pages for events whose names never change."""
@@ -42,17 +50,28 @@ async def messages_page(visit: Visit) -> Response:
 async def find(visit: Visit) -> Response:
     """Go to the message with an id, or list the messages about a ticket, an account or a file."""
     reference = visit.field("reference")
-    found = (
-        await visit.site.store.read(lambda tx: message_history.trace(tx, reference, most=_FOUND_MAX))
-        if reference
-        else ()
-    )
-    if not found:
-        return visit.refuse("/messages", "Nothing with this id, number or file name has been received.")
-    if len(found) == 1:
+    found, waiting = await visit.site.store.read(lambda tx: _with_reference(tx, reference)) if reference else ((), ())
+    if not found and not waiting:
+        has_backlog = (await visit.site.snapshots.latest()).status.backlog
+        return visit.refuse("/messages", _NOT_PROCESSED if has_backlog else _NOT_RECEIVED)
+    if len(found) == 1 and not waiting:
         return visit.go(f"/messages/{found[0].seq}", "Found one message.")
-    rows = [search.shown_row(visit, one.seq, one.kind, one.sender, one.state, one.events[0].at) for one in found]
-    return await visit.page("messages", f"{len(found)} messages found", rows=rows, is_full=len(found) == _FOUND_MAX)
+    listed = [
+        ListedMessage(one.seq, one.kind, one.state, one.sender, one.message_id, one.events[0].at) for one in found
+    ]
+    listed += [ListedMessage(None, one.kind, RECEIVED, one.sender, one.message_id, one.received_at) for one in waiting]
+    return await visit.page(
+        "messages",
+        f"{shown.counted(len(listed), 'message')} found",
+        rows=[search.shown_row(visit, one) for one in listed],
+        is_full=len(found) == _FOUND_MAX,
+        waiting=[{"sender": Shown(one.sender), "ahead": one.ahead, "attempts": one.attempts} for one in waiting],
+    )
+
+
+async def _with_reference(tx: Transaction, reference: str) -> tuple[Sequence[MessageHistory], Sequence[Received]]:
+    """Read the inbox and the backlog at one moment, so that a message on its way between them is not missed."""
+    return await message_history.trace(tx, reference, most=_FOUND_MAX), await unprocessed.with_id(tx, reference)
 
 
 async def message_page(visit: Visit, body: Shown | None = None) -> Response:

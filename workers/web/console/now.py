@@ -12,7 +12,9 @@ from starlette.responses import Response
 from handlers.needs import HELP, Need, running
 from store.operations.flow import Passed, totals
 from store.operations.overview import DAY, Status
+from store.operations.unprocessed import SenderBacklog
 from workers.web.console import shown
+from workers.web.console.search import backlog_address
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit
 
@@ -26,6 +28,7 @@ _GOES_TO: Mapping[str, tuple[str, str]] = {
     "mail_stands_still": ("See e-mail", "/outgoing"),
     "events_stand_still": ("See what waits", "/outgoing"),
     "mail_held": ("Decide", "/outgoing"),
+    "backlog_late": ("See what waits", "/messages?state=received"),
     "sweep_missed": ("See the schedule", "/schedule"),
     "paused": ("See what is paused", "/schedule"),
 }
@@ -53,6 +56,7 @@ async def now_page(visit: Visit) -> Response:
         "now", title,
         needs=[_need(one) for one in seen.needs], checks=len(HELP),
         facts=[{"name": Shown(name), "number": value, "more": more} for name, value, more in facts],
+        backlog=[_backlog(one, visit) for one in seen.status.backlog],
         chart=chart(seen.status.passed, visit),
         processes=_processes(seen.status, visit),
     )  # fmt: skip
@@ -69,6 +73,16 @@ def _need(need: Need) -> Mapping[str, object]:
         "label": Shown(label),
         "path": Shown(path),
         "help": Shown(f"/help/{need.name}"),
+    }
+
+
+def _backlog(waiting: SenderBacklog, visit: Visit) -> Mapping[str, object]:
+    return {
+        "sender": Shown(waiting.sender),
+        "path": backlog_address({"sender": waiting.sender}),
+        "queue": Shown(waiting.queue),
+        "number": shown.number(waiting.count),
+        "oldest": visit.ago(waiting.oldest_at),
     }
 
 

@@ -13,7 +13,7 @@ from starlette.responses import RedirectResponse, Response
 from messages.message import kinds
 from store.contract import Transaction
 from store.messaging import message_search
-from store.messaging.message_search import UNKNOWN_KIND, Found, WrongFilter
+from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Found, ListedMessage, WrongFilter
 from workers.message_filters import CUT_SHORT, FIELDS, STATES, find_messages, read_filters
 from workers.web.console import shown
 from workers.web.console.shown import Shown
@@ -52,8 +52,10 @@ async def list_page(visit: Visit) -> Response:
         "search",
         "Messages",
         wrong=None,
-        rows=[shown_row(visit, one.seq, one.kind, one.sender, one.state, one.received_at) for one in found.messages],
+        rows=[shown_row(visit, one) for one in found.messages],
         cut_short=Shown(CUT_SHORT) if found.is_cut_short else None,
+        in_backlog=shown.counted(found.in_backlog, "message") if found.in_backlog else None,
+        backlog_path=backlog_address(filters),
         older=_older(filters, found),
         newest=Shown(_address(filters)) if typed["before"] else None,
         days=visit.site.programme.policy.inbox_days,
@@ -61,15 +63,21 @@ async def list_page(visit: Visit) -> Response:
     )
 
 
-def shown_row(visit: Visit, seq: int, kind: str, sender: str, state: str, at: datetime) -> Mapping[str, object]:
+def shown_row(visit: Visit, message: ListedMessage) -> Mapping[str, object]:
     """Return one message as a list shows it."""
     return {
-        "seq": seq,
-        "kind": shown.kind(kind),
-        "sender": Shown(sender),
-        "received": shown.exactly(at, visit.site.programme.policy.zone),
-        "state": shown.state(state),
+        "seq": message.seq,
+        "id": shown.identifier(message.message_id),
+        "kind": shown.kind(message.kind),
+        "sender": Shown(message.sender),
+        "received": shown.exactly(message.received_at, visit.site.programme.policy.zone),
+        "state": shown.state(message.state),
     }
+
+
+def backlog_address(filters: Mapping[str, str]) -> Shown:
+    """Return the address that lists what these filters select in the backlog."""
+    return Shown(_address({**filters, "state": RECEIVED}))
 
 
 def _check_names(asked: QueryParams) -> None:

@@ -15,6 +15,7 @@ from store.operations.overview import COUNTED_MAX
 _ADDRESS = re.compile(r"([A-Za-z0-9!#$%&'*+/=?^_`{|}~.-]+)@([A-Za-z0-9.-]+)")
 _ID = re.compile(r"[A-Za-z0-9_.:#-]{1,255}")
 _STATES: Mapping[str, tuple[str, str]] = {
+    "received": ("look", "▲ Received, not processed"),
     "done": ("good", "● Done"),
     "refused": ("look", "▲ Refused by a rule"),
     "waiting": ("look", "▲ Waiting"),

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from messages.envelope import Envelope
-from store.messaging import inbox, message_search
+from store.messaging import backlog, inbox, message_search
 from tests.unit.workers.web.test_console import desk, fail
 
 __all__ = ["desk"]  # a fixture
@@ -86,3 +86,16 @@ async def test_a_search_that_was_cut_short_does_not_say_none(desk, monkeypatch):
     monkeypatch.setattr(message_search, "GROUPS_MAX", 0)
     page = await desk.said("/messages", {"since": "2999-01-01"})
     assert ("cut short" in page, "No stored message" in page) == (True, False)
+
+
+async def test_files_that_wait_for_their_turn_are_found(desk):
+    files = [Envelope(f"file-{number}", "dispensation.file_submitted", "elm", b"x") for number in range(3)]
+    arrivals = [backlog.Arrival(one, datetime.now(UTC)) for one in files]
+    await desk.site.store.write(lambda tx: backlog.put_all(tx, "pmp.files", arrivals))
+    await desk.sign_in()
+    link = re.search(r'href="([^"]+)">elm</a>.*?class="n">3<', (await desk.browser.get("/")).text, re.DOTALL)[1]
+    assert re.findall(r"file-\d", (await desk.browser.get(html.unescape(link))).text) == ["file-2", "file-1", "file-0"]
+    page = await desk.said("/messages", {"sender": "elm"})
+    assert (">3 messages</a>" in page, "No stored message" in page) == (True, False)
+    assert "Earlier messages of this sender: 2." in (await desk.browser.post("/find", {"reference": "file-2"})).text
+    assert "may be in a file that waits" in await desk.said("/find", {"reference": "week.dat"})
