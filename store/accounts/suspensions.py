@@ -9,7 +9,7 @@ from typing import Literal
 
 from store.contract import Transaction, as_moment, as_text
 from store.fields import values_of
-from store.paging import paged
+from store.paging import Key, paged
 
 Cause = Literal["administrator", "credential:csp", "credential:dea", "credential:license"]
 
@@ -60,7 +60,7 @@ async def causes(tx: Transaction, account_id: str) -> list[Cause]:
 
 async def expired(tx: Transaction, today: date, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
     """Yield temporary suspensions that are over, page by page."""
-    after = {"after_on": ("until_on", ""), "after_no": ("no", 0)}
+    after: Key = {"after_on": ("until_on", ""), "after_no": ("no", 0)}
     async for rows in paged(tx, "standing.over", page=page, after=after, today=today.isoformat()):
         yield [Suspension(row["account_id"], row["cause"]) for row in rows]
 
