@@ -63,7 +63,10 @@ def in_background(function: Callable[Parameters, T], /, *arguments: Parameters.a
 
 
 async def off_the_loop(function: Callable[[], T]) -> T:
-    """Compute for bulk work without blocking the event loop. A transaction may await this: on SQLite it has its own thread."""
+    """Compute for bulk work without blocking the event loop.
+
+    A transaction may await this, because on SQLite it has its own thread anyway. Its function must then not call ``give_way``.
+    """
     try:
         asyncio.get_running_loop()
     except RuntimeError:

@@ -13,7 +13,6 @@ from handlers.dispensing.register_checks import UNKNOWN_VOIDED, RegisterChecks, 
 from messages.asap.faults import Fault, Finding, Ledger, Subject, printable
 from messages.asap.report import FileReport
 from messages.record_layout import with_json_names
-from store.background import giving_way
 from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.submissions import OpenError, correction_key
 
@@ -125,7 +124,7 @@ class CheckedSubmission:
         if is_new and self._register_checks.has_no_findings(days, self._sources[run.pharmacy]):
             return StoredRun(run.pharmacy, run.status, run.contents, run.lines)
         records = zip(run.contents, run.lines, run.details, strict=True)
-        kept = (self._record(run.pharmacy, *record, is_new=is_new) for record in giving_way(records, every=256))
+        kept = (self._record(run.pharmacy, *record, is_new=is_new) for record in records)
         good = [(content, line) for content, line in zip(kept, run.lines, strict=True) if content is not None]
         return StoredRun(
             run.pharmacy, run.status, [content for content, _ in good], array("L", [line for _, line in good])

@@ -122,9 +122,7 @@ def _under_used_number(read: ReadSubmission) -> ReadSubmission:
 
 async def _check(context: AnyContext, read: ReadSubmission) -> tuple[Sequence[Source], CheckedSubmission]:
     numbers = {number for one in read.pharmacies for number in (one.dea, one.npi, one.ncpdp) if number}
-    products = {
-        product for run in read.runs if run.status != "void" for content in run.contents for product in content.products
-    }
+    products = await off_the_loop(partial(_products, read))
     register_checks = await load_register_checks(
         context.tx, numbers, products, today=context.received_on, programme=context.programme
     )
@@ -133,6 +131,12 @@ async def _check(context: AnyContext, read: ReadSubmission) -> tuple[Sequence[So
         for one in read.pharmacies
     ]
     return sources, await off_the_loop(partial(CheckedSubmission, read, register_checks, sources))
+
+
+def _products(read: ReadSubmission) -> set[str]:
+    return {
+        product for run in read.runs if run.status != "void" for content in run.contents for product in content.products
+    }
 
 
 def _dispenser_type(pharmacy: Pharmacy) -> str:

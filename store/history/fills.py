@@ -128,7 +128,7 @@ class _Searched:
 
 async def _searched(tx: Transaction) -> _Searched:
     progress = await _progress(tx)
-    if progress["late_seq"] is None and not progress["has_unread"]:
+    if progress["late_seq"] is None and progress["unread_seq"] is None:
         return _Searched(missing=progress["unkeyed_seq"])
     seqs = await unread_persons.messages(tx, most=SEARCHED_MAX + 1)
     late = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()

@@ -47,10 +47,11 @@ WHERE d.state = 'active'
 ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
 
 -- name: unread_messages
--- The last message that the projection has passed, the newest one, and the first that stored records after it was passed.
+-- The last message that the projection has passed, the newest one, the first with unread records, and the first that stored
+-- records after it was passed.
 -- After an upgrade, unkeyed_seq is the first message with records until all records have their present patient keys.
 SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
-    (SELECT max(seq) FROM dispensations) > passed_seq AS has_unread,
+    (SELECT min(seq) FROM dispensations WHERE seq > passed_seq) AS unread_seq,
     (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
     (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL) AS unkeyed_seq
 FROM projections WHERE name = 'treatments'
