@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from operator import attrgetter
 from typing import Final
 from zlib import crc32
 
@@ -12,7 +13,9 @@ from store.background import giving_way
 from store.dispensing.dispensations import Content
 from store.dispensing.unread_persons import Packed, Written, pack
 
-_PATIENT: Final = slice(Content._fields.index("patient_last_name"), Content._fields.index("species") + 1)
+_patient_in: Final = attrgetter(
+    "patient_last_name", "patient_first_name", "patient_born_on", "patient_gender", "patient_zip", "species"
+)
 
 
 def sound_number(last_name: str, first_name: str) -> int:
@@ -24,7 +27,7 @@ def patients_by_sound(runs: Iterable[Iterable[Content]]) -> Packed:
     """Return the patients of some runs of records, as they are stored."""
     of_last, of_first = Memo(_of_last_name), Memo(_of_name)
     by_sound: dict[int, list[Written]] = {}
-    for written in giving_way(dict.fromkeys(content[_PATIENT] for run in runs for content in run), every=256):
+    for written in giving_way(dict.fromkeys(_patient_in(content) for run in runs for content in run), every=256):
         by_sound.setdefault(of_last[written[0]] + of_first[written[1]], []).append(written)
     return pack(by_sound)
 
