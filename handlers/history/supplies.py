@@ -108,7 +108,8 @@ async def _read(
     known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
     if len(known) > _ROWS_MAX:
         return None
-    if others := {row["patient_born_on"] for row in known or await fills.newest(tx, keys)}.difference(born_on):
+    of_each_key = known if known and len(keys) == 1 else await fills.newest(tx, keys)  # a merged key may be dormant
+    if others := {row["patient_born_on"] for row in of_each_key}.difference(born_on):
         return await _read(tx, people, others.union(born_on), from_on, to_on)
     records = [(record_in(row), row) for row in (*known, *unread.rows)]
     found = {record.key: (record, row) for record, row in records if owned.has(record)}

@@ -126,7 +126,7 @@ class _Searched:
     missing: int | None = None
 
 
-async def _searched(tx: Transaction) -> _Searched:
+async def _searched(tx: Transaction, *, looks: int = 3) -> _Searched:
     progress = await _progress(tx)
     if progress["late_seq"] is None and progress["unread_seq"] is None:
         return _Searched(missing=progress["unkeyed_seq"])
@@ -138,6 +138,12 @@ async def _searched(tx: Transaction) -> _Searched:
     spans += [(before + 1, after - 1) for before, after in pairwise(ends) if after - before > 1]
     if len(seqs) <= SEARCHED_MAX and not await tx.row("unread.beyond", spans=json.dumps(spans), most=SEARCHED_MAX):
         return _Searched(seqs, spans, progress["unkeyed_seq"])
+    # On PostgreSQL a file may have been stored or read between these statements. Its records then counted as single ones.
+    if looks > 1 and (
+        (await _progress(tx))["passed_seq"] != progress["passed_seq"]
+        or await unread_persons.messages(tx, most=SEARCHED_MAX + 1) != seqs
+    ):
+        return await _searched(tx, looks=looks - 1)
     passed, upto, missing = await _first_records(tx, progress)
     return _Searched((), [(passed + 1, upto)], missing)
 

@@ -65,7 +65,8 @@ FROM dispensations
 WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 
 -- name: received_at
-SELECT received_at FROM inbox WHERE seq = :seq
+-- A rebuild also reads messages that the inbox has forgotten.
+SELECT received_at FROM inbox WHERE seq = :seq UNION ALL SELECT received_at FROM origins WHERE seq = :seq
 
 -- name: of_prescriber sqlite
 -- Rules 100, 102: The active records of a month under a prescriber's numbers.

@@ -1,0 +1,83 @@
+"""Rule 90: A report has the records that the projection has not read, or says that it may lack them. On both stores."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import partial
+
+import pytest
+
+from handlers.outcomes import Done
+from handlers.patient_keys import Person, patient_key
+from messages.patient import PatientMerged
+from store.contract import Transaction
+from store.history import fills
+from store.operations import retention
+from store.reviews import projection_progress
+from tests.conformance.history.test_proposals import ADMINISTRATOR
+from tests.conformance.history.test_search_in_a_backlog import fill_of, send_file
+from tests.helpers.databases import change
+from tests.helpers.histories import Office
+from tests.helpers.people import PRESCRIBER, open_account
+from tests.helpers.records import NOW, know_drugs
+
+ROBIN, MISTYPED = ("Robin", "Alder", "1980-03-04"), ("Robin", "Alder", "1980-04-03")
+
+
+@pytest.fixture
+async def office(store):
+    await know_drugs(store)
+    await open_account(store, "ADA", PRESCRIBER, dea="AS1234563")
+    return Office(store)
+
+
+async def test_a_report_has_the_new_fill_under_a_merged_birth_date_whose_other_fills_are_old(office):
+    await office.fills(*ROBIN, patient={"gender": "F"})
+    await office.fills(*MISTYPED, patient={"gender": "F"}, filled_on=NOW.date() - timedelta(days=1000))
+    await office.read_all()
+    into, other = (patient_key(Person("ALDER", "ROBIN", one[2], "F", "", "")) for one in (ROBIN, MISTYPED))
+    assert isinstance(await office.send(PatientMerged(patient_id=into, same_as=(other,), **ADMINISTRATOR)), Done)
+    await office.fills(*MISTYPED, patient={"gender": "F"})
+
+    assert len((await office.ask("ADA", *ROBIN)).report.fills) == 2
+
+
+async def test_a_rebuild_is_not_taken_for_complete_when_the_inbox_has_forgotten_the_messages(office, monkeypatch):
+    monkeypatch.setattr(fills, "SEARCHED_MAX", 1)
+    monkeypatch.setattr(fills, "UNREAD_MAX", 1)
+    await office.fills(*ROBIN, 4)
+    await office.read_all()
+    office.now += timedelta(days=1)
+    await change(office.store, "DELETE FROM outbox")
+    await office.store.write(partial(retention.forget_messages, before=office.now, page=100))
+    await office.store.write(projection_progress.begin_again)
+    await change(office.store, "DELETE FROM patient_records")
+
+    report = (await office.ask("ADA", *ROBIN)).report
+
+    assert len(report.fills) < 4
+    assert report.complete_to < report.made_at
+
+
+@dataclass
+class Earlier(Transaction):
+    """Answers the first call of some statements as before a commit. On PostgreSQL, each statement sees the newest commits."""
+
+    tx: Transaction
+    answers: dict
+
+    async def rows(self, statement, **values):
+        return self.answers.pop(statement) if statement in self.answers else await self.tx.rows(statement, **values)
+
+
+@pytest.mark.parametrize("meanwhile", ["a file is stored", "the projection moves on"])
+async def test_a_commit_during_a_search_does_not_make_it_incomplete(office, monkeypatch, meanwhile):
+    monkeypatch.setattr(fills, "SEARCHED_MAX", 2)
+    monkeypatch.setattr(fills, "UNREAD_MAX", 1)
+    await office.fills(*ROBIN)
+    before = {"unread.messages": []}
+    await send_file(office, [fill_of("LEE", "KATE", "1955-11-30", "06103") for _ in range(5)])
+    if meanwhile == "the projection moves on":
+        before = {"fills.unread_messages": await office.store.read(lambda tx: tx.rows("fills.unread_messages"))}
+        await office.read_all()
+
+    assert await office.store.read(lambda tx: fills.is_complete(Earlier(tx, dict(before))))
