@@ -41,8 +41,16 @@ UPDATE accounts SET phone = :phone WHERE account_id = :account_id
 -- Rule 22. A unique index allows an address only one open account (rule 2).
 UPDATE accounts SET email = :email, email_key = :email_key WHERE account_id = :account_id
 
--- name: passwords_expiring
+-- name: passwords_expiring sqlite
 -- Rules 33 and 35: Active accounts whose password expires on these days, page by page.
+-- Without statistics, SQLite would choose the index by state and read all active accounts for each page.
+SELECT no, account_id, email, first_name, last_name, password_expires_on FROM accounts INDEXED BY accounts_password_expiry
+WHERE state = 'active' AND password_expires_on >= :expires_from AND password_expires_on <= :expires_to
+    AND password_expires_on >= :after_date
+    AND (password_expires_on > :after_date OR (password_expires_on = :after_date AND no > :after_no))
+ORDER BY password_expires_on, no LIMIT :most
+
+-- name: passwords_expiring postgres
 SELECT no, account_id, email, first_name, last_name, password_expires_on FROM accounts
 WHERE state = 'active' AND password_expires_on >= :expires_from AND password_expires_on <= :expires_to
     AND password_expires_on >= :after_date

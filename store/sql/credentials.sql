@@ -27,10 +27,11 @@ WHERE held.account_id = :account_id ORDER BY held.credential
 
 -- name: lapsed_unnoticed
 -- Rule 21: Credentials that are no longer valid and have not suspended their account, page by page.
+-- IS TRUE keeps SQLite from starting at the index by state, which would read all accounts for each page.
 SELECT credentials.no, credentials.lapses_on, held.account_id, held.credential FROM credentials
 JOIN held_credentials AS held
     ON held.credential = credentials.credential AND held.number_key = credentials.number_key
-JOIN accounts ON accounts.account_id = held.account_id AND accounts.state IN ('active', 'suspended')
+JOIN accounts ON accounts.account_id = held.account_id AND (accounts.state IN ('active', 'suspended')) IS TRUE
 WHERE credentials.lapses_on <= :today AND credentials.lapses_on >= :after_date
     AND (credentials.lapses_on > :after_date OR (credentials.lapses_on = :after_date AND (credentials.no > :after_no
         OR (credentials.no = :after_no AND held.account_id > :after_account))))

@@ -62,10 +62,11 @@ ON CONFLICT (supervisor_id) DO UPDATE SET confirmed_at = excluded.confirmed_at
 -- name: rosters_unconfirmed
 -- Rule 23: Active supervisors who have not confirmed their list of delegates since a moment, page by page. A list that was
 -- never confirmed counts from its first delegate.
+-- IS TRUE keeps SQLite from starting at the index by state, which would read all accounts for each page.
 SELECT supervisors.account_id, supervisors.email, supervisors.first_name, supervisors.last_name, count(*) AS delegates,
     COALESCE(confirmed_at, min(delegate_links.decided_at)) AS since
 FROM delegate_links
-JOIN accounts AS supervisors ON supervisors.account_id = delegate_links.supervisor_id AND supervisors.state = 'active'
+JOIN accounts AS supervisors ON supervisors.account_id = delegate_links.supervisor_id AND (supervisors.state = 'active') IS TRUE
 LEFT JOIN roster_confirmations ON roster_confirmations.supervisor_id = delegate_links.supervisor_id
 WHERE delegate_links.state = 'approved' AND supervisors.account_id > :after_id
 GROUP BY supervisors.account_id, supervisors.email, supervisors.first_name, supervisors.last_name, confirmed_at
