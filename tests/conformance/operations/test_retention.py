@@ -13,7 +13,7 @@ import pytest
 from handlers.context import Context
 from handlers.sweeps import ChoreSweep, sweeps
 from messages.envelope import Envelope
-from store.contract import Store, Transaction
+from store.contract import Store, Transaction, as_text
 from store.help_desk import tickets
 from store.messaging import dead_letters, inbox, outbox
 from store.messaging.dead_letters import Reason
@@ -127,6 +127,16 @@ async def test_rule_50_an_old_message_is_deleted_but_its_origin_stays(store: Sto
     (story,) = await store.read(lambda tx: message_history.trace(tx, "m1"))
     assert (story.sender, story.state, story.events[0].at) == ("portal", "done", ago(401))
     assert await store.read(lambda tx: message_history.trace(tx, "m2")) == ()
+
+
+async def test_a_file_from_the_backlog_takes_no_younger_message_with_it(store: Store) -> None:
+    """It was received first, but got its number last."""
+    await store_message(store, "m1", ago(399))
+    seq = await store_message(store, "m2", ago(399))
+    await store.write(lambda tx: tx.run("backlog.date_back", seq=seq, received_at=as_text(ago(402))))
+    await store_message(store, "m3", NOW)
+    await run(store)
+    assert await inbox_ids(store) == {"m1", "m2", "m3"}
 
 
 async def test_unfinished_messages_stay(store: Store) -> None:
