@@ -123,9 +123,6 @@ async def run(settings: Settings, roles: Sequence[Role] = ROLES, *, on_ready: Ca
         await pauses.run_once()
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
         tasks.append(asyncio.create_task(serve("pauses", pauses.run_once, wake_signal=None, poll_seconds=LOOK_SECONDS)))
-        for one in consumers:
-            if isinstance(one, ReportConsumer):
-                tasks.append(asyncio.create_task(serve(f"mark of {one.queue}", one.mark, wake_signal=None)))
         if "worker" in roles:
             tasks.append(asyncio.create_task(_check_intake(settings, failures, serve, stopping)))
         if notes.is_on is not False:

@@ -69,6 +69,7 @@ class ReportConsumer(QueueConsumer):
             asyncio.create_task(super().run()),
             asyncio.create_task(serve(f"backlog of {self.queue}", self._turns.run_once)),
             asyncio.create_task(serve(f"small turns of {self.queue}", self._turns.pass_once)),
+            asyncio.create_task(serve(f"mark of {self.queue}", self._mark, wake_signal=None)),
         ]
         try:
             await asyncio.gather(*tasks)
@@ -77,7 +78,7 @@ class ReportConsumer(QueueConsumer):
                 task.cancel()
             await asyncio.wait(tasks)
 
-    async def mark(self) -> int:
+    async def _mark(self) -> int:
         """Store up to when the queue has been read: once a minute, and at once on a new day. Return 0 for the service loop."""
         read_to, marked_at, processor = self._read_to, self._marked_at, self._reception.processor
         day_of = processor.programme.policy.local_date

@@ -25,8 +25,11 @@ from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from tests.unit.workers.processing import Clock
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
+from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consuming.reception import Reception
+from workers.consuming.report_consumer import ReportConsumer
 from workers.consuming.turns import Turns
+from workers.runtime.service_loop import Failures
 from workers.scheduling import scheduler
 
 QUEUE, KIND = "pmp.files", "dispensation.file_submitted"
@@ -296,6 +299,23 @@ async def test_rule_42_nobody_is_reminded_while_earlier_reports_wait_here_or_in_
     await worker.store.write(lambda tx: unprocessed.mark(tx, QUEUE, clock()))
     await worker.receive(*many("a3 a4"))
     assert await run_due() == ["overdue_dispensers"]
+
+
+async def test_rule_42_a_consumer_in_any_program_stores_how_far_it_has_read(start, clock, monkeypatch):
+    worker = await start()
+    failures = Failures(worker.store, clock, "one")
+    consumer = ReportConsumer("", ConsumerSettings(QUEUE), worker.reception, worker.turns, failures, reads_alone=True)
+
+    async def find_queue_empty(self):
+        self._read_to = clock()
+        async with asyncio.timeout(5):
+            while not await worker.store.read(unprocessed.marks):
+                await asyncio.sleep(0.01)
+        self.stop()
+
+    monkeypatch.setattr(QueueConsumer, "run", find_queue_empty)
+    await consumer.run()
+    assert await worker.store.read(unprocessed.marks) == {QUEUE: MONDAY_NIGHT}
 
 
 async def test_operators_see_the_backlog(start, clock):
