@@ -13,7 +13,7 @@ from store import age
 from store.accounts import sessions
 from store.contract import Store, Transaction
 from store.messaging import outbox
-from store.operations import journal, paused
+from store.operations import journal, paused, unprocessed
 from store.operations.audit import record_act
 from store.operations.journal import Finding
 from workers.bootstrap import processor_of
@@ -24,6 +24,8 @@ from workers.consuming.deferred import DeferredProcessor
 from workers.consuming.journal import Replay, Survey
 from workers.consuming.notes import Chain
 from workers.consuming.processor import Processor
+from workers.consuming.quarantine import Quarantine
+from workers.consuming.turns import Turns
 from workers.factory import now, operator_of, use_patient_secret
 from workers.scheduling.scheduler import Scheduler
 from workers.settings import Settings
@@ -100,23 +102,33 @@ async def _was_cut_off(store: Store) -> bool:
 
 
 async def _decide_again(settings: Settings, processor: Processor, begins_at: datetime | None) -> int:
-    """Process the messages that no note has restored, and today's sweeps. Hold all e-mails, and return their number."""
+    """Process the backlog, the messages that no note has restored, and today's sweeps. Hold and count all e-mails."""
     store, operator = processor.store, operator_of(settings)
     await use_patient_secret(store)
     pauses = await store.read(paused.pauses)
     was_cut_off = await _was_cut_off(store)
     await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
+    await _finish_backlog(processor)
     replay = Replay(processor, broker_url(settings), settings.machine, is_careful=was_cut_off)
     await replay.run(begins_at)
     waiting = DeferredProcessor(processor, settings.lease_seconds)
     while await waiting.run_once():  # what they waited for has arrived
         pass
     await _store_findings(store, await replay.findings())
-    await Scheduler(store, processor.programme, now, settings.machine).run_due()
+    # No worker has read the queues since the backup. A sweep that waited for that would send its e-mails a second time.
+    await Scheduler(store, processor.programme, now, settings.machine).run_due(waits_for_reports=False)
     held = await store.write(outbox.hold_mails)
     if all(one.part != "mail" or one.why == _PAUSED_FOR for one in pauses):
         await store.write(lambda tx: paused.resume(tx, "mail", operator=operator, why=_PAUSED_FOR, now=now()))
     return held
+
+
+async def _finish_backlog(processor: Processor) -> None:
+    """Process the stored reports as of their time of receipt. They came before their senders' other messages."""
+    for queue in sorted({one.queue for one in await processor.store.read(unprocessed.senders)}):
+        turns = Turns(Quarantine(processor), queue, messages_max=1)
+        while await turns.run_once():
+            pass
 
 
 async def _lost_from_queues(url: str, without_note: int) -> list[Finding]:

@@ -72,7 +72,7 @@ class Scheduler:
             "scheduler", run_once, stopping=stopping, failures=self._failures, poll_seconds=_POLL_SECONDS
         )
 
-    async def run_due(self, stopping: asyncio.Event | None = None) -> list[str]:
+    async def run_due(self, stopping: asyncio.Event | None = None, *, waits_for_reports: bool = True) -> list[str]:
         """Run every due sweep that has not run yet. Return their names.
 
         Daily sweeps run in the order of their hours. So after a late start each finds the same state as in time.
@@ -81,7 +81,7 @@ class Scheduler:
         here = self.clock().astimezone(self.programme.policy.zone)
         due = [one for one in sweeps().values() if not isinstance(one, IntervalSweep) and one.at <= here.time()]
         for sweep in sorted(due, key=lambda one: one.at):
-            if await self._waits_for_reports(sweep, here):
+            if waits_for_reports and await self._waits_for_reports(sweep, here):
                 continue
             if await self._tried(sweep, lambda: self.run_sweep(sweep, here.date(), stopping)) is not None:  # noqa: B023 - awaited at once
                 ran.append(sweep.name)

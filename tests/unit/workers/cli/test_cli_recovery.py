@@ -1,13 +1,19 @@
-"""`pmp prove` finds what is wrong, and stores it for `pmp status`."""
+"""`pmp prove` finds what is wrong, and stores it for `pmp status`. `pmp recover` finishes the backlog of a backup."""
 
 from __future__ import annotations
 
 import json
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
-from tests.unit.workers.cli.filled_store import Pmp, change
+from messages.envelope import ASAP, Envelope
+from store.contract import as_text
+from store.messaging import backlog
+from store.operations import unprocessed
+from tests.helpers.pharmacy_files import CREATED, dispensing, file
+from tests.unit.workers.cli.filled_store import Pmp, change, in_store, rows
 from workers.broker.queue_depths import Depth
 
 
@@ -35,3 +41,37 @@ def test_a_proof_does_not_give_an_unknown_count_as_zero(site, pmp, monkeypatch, 
     monkeypatch.setattr("workers.cli.proof._DEAD_LETTERS_MOVE_SECONDS", 0)
     assert pmp("migrate")[0] == 0
     assert json.loads(pmp("prove", "--json")[1])["hidden"] == hidden
+
+
+@pytest.fixture
+def recovered(site, pmp, monkeypatch):
+    """Recover at 10:00 without a journal. The backup is from 06:00, when a file waited for its turn."""
+
+    async def fill(tx):
+        envelope = Envelope("a1", "dispensation.file_submitted", "chain", file("a1", dispensing("a1")), ASAP)
+        await backlog.put_all(tx, "pmp.files", [backlog.Arrival(envelope, CREATED)])
+        await unprocessed.mark(tx, "pmp.files", CREATED)
+
+    async def no_journal(*_):
+        return False
+
+    in_store(site, fill)
+    monkeypatch.setenv("PMP_AMQP_URL", "amqp://localhost")
+    monkeypatch.setenv("PMP_PUBLISHERS", '{"chain": ["dispensation.file_submitted"]}')
+    monkeypatch.setenv("PMP_SPEAKS_FOR", '{"chain": []}')
+    monkeypatch.setenv("PMP_SUBMITTERS", '{"chain": "reports@example.org"}')
+    monkeypatch.setattr("workers.consuming.journal._read", no_journal)
+    for module in ("workers.cli.recover", "workers.bootstrap"):
+        monkeypatch.setattr(f"{module}.now", lambda: CREATED + timedelta(hours=4))
+    code, out, _ = pmp("recover", "--json")
+    assert (code, [one["code"] for one in json.loads(out)["findings"]]) == (1, ["no_journal"])
+    return site
+
+
+def test_an_incomplete_recovery_holds_the_reports_on_the_backlog_because_they_may_have_been_sent(recovered):
+    assert rows(recovered, "SELECT state, received_at FROM inbox") == [("done", as_text(CREATED))]
+    assert rows(recovered, "SELECT state FROM outbox WHERE destination = 'reports@example.org'") == [("held",)]
+
+
+def test_an_incomplete_recovery_does_not_leave_todays_overdue_notices_to_be_sent_again(recovered):
+    assert ("overdue_dispensers",) in rows(recovered, "SELECT sweep FROM sweep_runs")
