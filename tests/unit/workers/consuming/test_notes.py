@@ -3,6 +3,7 @@
 import asyncio
 import os
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from handlers import needs
 from handlers.policy import Policy
 from messages.errors import BrokerAway, StoreAway
 from store.contract import is_postgres
+from store.messaging import backlog
 from store.operations import changes, journal
 from store.postgres import open_postgres
 from store.sqlite import open_sqlite
@@ -20,6 +22,8 @@ from tests.helpers.servers import fresh_database
 from tests.unit.workers.processing import BEGIN, bench, registration, threads, ticket, withdrawal  # noqa: F401
 from workers.consuming.attempt import Attempt
 from workers.consuming.notes import Chain, NotedStore, NoteWriter
+from workers.consuming.quarantine import Quarantine
+from workers.consuming.turns import Turns
 
 KEYS = {"old": b"o" * 32}
 
@@ -89,6 +93,27 @@ async def any_site(store_url, backup_url, bench):  # noqa: F811
     yield await Site(bench.processor, *stores).begin()
     for one in stores:
         await one.close()
+
+
+async def test_notes_restore_a_backlog_in_the_middle_of_a_turn_also_if_a_number_was_used_again(any_site):
+    site = any_site
+    turns = Turns(Quarantine(site.processor), "q", messages_max=1)
+
+    async def put(*names):
+        arrivals = [backlog.Arrival(ticket(name), BEGIN) for name in names]
+        await site.processor.write_noted(lambda tx: backlog.put_all(tx, "q", arrivals))
+
+    await put("a")
+    assert await turns.run_once() == 1
+    await put("b", "c", "a")
+    assert await turns.run_once() == 1
+    lease = {"now": BEGIN, "leased_until": BEGIN, "most": 1, "day_of": datetime.date}
+    await site.processor.write_noted(lambda tx: backlog.lease(tx, "q", ticket("c").sender, **lease))
+    assert await site.recover() == []
+    assert await contents(site.backup) == await contents(site.store)
+    assert await rows(site.backup, "SELECT attempts FROM backlog JOIN backlog_bodies USING (no) ORDER BY no") == [
+        (1,), (0,),
+    ]  # fmt: skip
 
 
 async def test_notes_restore_every_row(any_site, bench):  # noqa: F811
