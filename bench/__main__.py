@@ -29,6 +29,7 @@ from bench.stage import Stage
 from bench.switching import switching
 from bench.throttled import throttled
 from bench.waiting import waiting
+from bench.write_locks import write_locks
 from workers.broker.declare import declare
 from workers.broker.management import Management, vhost_of
 from workers.broker.topology import plan
@@ -49,13 +50,14 @@ FIGURES: Mapping[str, Figure] = {
     "memory": figures.memory,
     "bodies": figures.bodies,
     "sweeps": figures.sweeps,
+    "locks": write_locks,
     "day": day,
     "growth": growth,
     "own": own,
     "console": console,
     "switching": switching,
 }
-LONG = frozenset({"backlog", "bodies", "console", "day", "growth", "own", "switching", "throttled", "waiting"})
+LONG = frozenset({"backlog", "bodies", "console", "day", "growth", "locks", "own", "switching", "throttled", "waiting"})
 QUICK = Size(
     records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
     console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8, backlog_files=40,
