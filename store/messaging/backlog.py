@@ -9,6 +9,8 @@ import secrets
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
+from itertools import groupby
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from messages.codec import unpacked_size
@@ -20,6 +22,7 @@ from store.operations import attempt_log
 
 TURN_BYTES: Final = 1024 * 1024
 """A turn has one message, or as many as fit into so many unpacked bytes."""
+_PART_BYTES = 256 * 1024
 _LEASE_BELIEVED = timedelta(minutes=10)  # A longer lease comes from a clock that was wrong.
 
 
@@ -65,6 +68,7 @@ class Head:
 
 async def put_all(tx: Transaction, queue: str, arrivals: Iterable[Arrival]) -> None:
     """Store messages behind those of their senders. A redelivery keeps its first place and time."""
+    await tx.rows("backlog.compress_quickly")
     for envelope, received_at in arrivals:
         row = await tx.row(
             "backlog.put",
@@ -80,7 +84,10 @@ async def put_all(tx: Transaction, queue: str, arrivals: Iterable[Arrival]) -> N
             received_at=as_text(received_at),
         )
         if row is not None:
-            await tx.run("backlog.put_body", no=row["no"], body=envelope.body)
+            for part, start in enumerate(range(0, len(envelope.body) or 1, _PART_BYTES)):
+                await tx.run(
+                    "backlog.put_body", no=row["no"], part=part, body=envelope.body[start : start + _PART_BYTES]
+                )
     await tx.run("backlog.shut_out_earlier_releases")
 
 
@@ -108,7 +115,8 @@ async def lease(
     rows, name = _of_one_turn(rows, day_of), secrets.token_hex(8)
     span = {"first": rows[0]["no"], "last": rows[-1]["no"], "lease": name}
     await tx.run("backlog.lease", **line, **span, leased_until=as_text(leased_until))
-    bodies = {row["no"]: bytes(row["body"]) for row in await tx.rows("backlog.bodies", **span)}
+    parts = sorted(await tx.rows("backlog.bodies", **span), key=itemgetter("no", "part"))
+    bodies = {no: b"".join(part["body"] for part in of_one) for no, of_one in groupby(parts, itemgetter("no"))}
     messages = [_leased(row, bodies[row["no"]]) for row in rows if row["no"] in bodies]
     if not messages:  # The process whose lease had run out has just finished them.
         return None

@@ -21,9 +21,12 @@ CREATE UNIQUE INDEX backlog_once ON backlog (message_id, sender, digest, reply_t
 CREATE INDEX backlog_by_age ON backlog (received_at);
 
 -- The bodies are apart and never change, because the journal copies a whole row at each update.
+-- They are cut into parts, because drivers and triggers hold several copies of a value in memory.
 CREATE TABLE backlog_bodies (
-    no BIGINT PRIMARY KEY,
-    body {blob} NOT NULL
+    no BIGINT NOT NULL,
+    part BIGINT NOT NULL,
+    body {blob} NOT NULL,
+    PRIMARY KEY (no, part)
 );
 
 -- The number of each sender's last turn. The sender with the lowest number is next.

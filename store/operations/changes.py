@@ -40,8 +40,8 @@ _POSTGRES_FUNCTIONS = (
     INSERT INTO journal_changes (change) VALUES ('+' || TG_TABLE_NAME || ' ' || row_to_json(NEW));
     RETURN NULL; END $$""",
     """CREATE FUNCTION journal_deleted() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF TG_TABLE_NAME = 'backlog_bodies' THEN -- the key is enough, and the row has megabytes
-        INSERT INTO journal_changes (change) VALUES ('-backlog_bodies ' || json_build_object('no', OLD.no));
+    IF TG_TABLE_NAME = 'backlog_bodies' THEN -- the key is enough, and the row is large
+        INSERT INTO journal_changes (change) VALUES ('-backlog_bodies ' || json_build_object('no', OLD.no, 'part', OLD.part));
     ELSE
         INSERT INTO journal_changes (change) VALUES ('-' || TG_TABLE_NAME || ' ' || row_to_json(OLD));
     END IF;

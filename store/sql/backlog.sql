@@ -6,7 +6,15 @@ ON CONFLICT (message_id, sender, digest, reply_to) DO NOTHING
 RETURNING no
 
 -- name: put_body
-INSERT INTO backlog_bodies (no, body) VALUES (:no, :body)
+INSERT INTO backlog_bodies (no, part, body) VALUES (:no, :part, :body)
+
+-- name: compress_quickly sqlite
+SELECT 1 AS unchanged
+
+-- name: compress_quickly postgres
+-- PostgreSQL compresses large values, and its default method is several times slower than LZ4. Older servers have no choice.
+SELECT set_config(name, 'lz4', true) AS method FROM pg_settings
+WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)
 
 -- name: shut_out_earlier_releases
 -- They do not know the backlog, and would never process it.
@@ -40,7 +48,7 @@ UPDATE backlog SET lease = :lease, leased_until = :leased_until, attempts = atte
 WHERE queue = :queue AND sender = :sender AND no >= :first AND no <= :last
 
 -- name: bodies
-SELECT o.no, o.body FROM backlog b JOIN backlog_bodies o ON o.no = b.no
+SELECT o.no, o.part, o.body FROM backlog b JOIN backlog_bodies o ON o.no = b.no
 WHERE b.no >= :first AND b.no <= :last AND b.lease = :lease
 
 -- name: renew

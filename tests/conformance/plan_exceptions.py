@@ -37,6 +37,7 @@ BOUNDED = {
     "unread.born_on:dispensations unread.persons:dispensations",
     "the states of open registrations": "lists_registrations.waiting:registrations",
     "stops at the first row, or reads none": "inbox.claim:deferred patients.decide:patient_aliases",
+    "the parts of the messages of one turn": "backlog.bodies:backlog_bodies",
     "the few messages that reused an id": "overview.messages:dead_letters",
     "the console reads what waits or is open now": "deferred.causes:deferred overview.deferred:deferred "
     "overview.messages_about:deferred submissions.count_uncorrected:open_errors dispensers.reporting:dispensers",

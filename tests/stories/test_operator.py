@@ -127,7 +127,8 @@ async def follows_one_message(system: RunningSystem) -> None:
 
 def steps(trace: Printed) -> list[str]:
     """Return what happened to a message, in order."""
-    return [line.split()[3] for line in trace.out.splitlines() if " UTC  " in line]
+    events = trace.out.partition("Attempts:\n")[0]
+    return [line.split()[3] for line in events.splitlines() if " UTC  " in line]
 
 
 async def replays_one_message(system: RunningSystem) -> None:

@@ -20,6 +20,8 @@ from workers.consuming.turns import Turns
 from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped, wait_for_any
 
 _LOOK_SECONDS = 1.0
+_GIVE_WAY_SECONDS, _GIVE_WAY_STEP_SECONDS = 1.0, 0.01
+"""How long a turn waits at most for the queue of files to be emptied, and how often it looks."""
 _HELP_AFTER_SECONDS = 60.0
 """A reader that leaves the queue filled for so long may hang. Then other workers join it, at the cost of the order."""
 _MARK_EVERY = timedelta(minutes=1)
@@ -50,8 +52,9 @@ class ReportConsumer(QueueConsumer):
         self._reception, self._turns, self._reads_alone = reception, turns, reads_alone
         self._work_signal = WakeSignal()
         reception.wake = turns.wake = self._work_signal.send
-        turns.is_halted = self._halted.is_set
+        turns.halted = self._halted
         self._buffer: DeliveryBuffer | None = None
+        self._waits_for_room = False
         self._read_to: datetime | None = None
         """Everything that reached the queue before this moment is processed or stored."""
         self._marked_at: datetime | None = None
@@ -67,7 +70,7 @@ class ReportConsumer(QueueConsumer):
         )
         tasks = [
             asyncio.create_task(super().run()),
-            asyncio.create_task(serve(f"backlog of {self.queue}", self._turns.run_once)),
+            asyncio.create_task(serve(f"backlog of {self.queue}", self._take_turn)),
             asyncio.create_task(serve(f"small turns of {self.queue}", self._turns.pass_once)),
             asyncio.create_task(serve(f"mark of {self.queue}", self._mark, wake_signal=None)),
         ]
@@ -89,9 +92,22 @@ class ReportConsumer(QueueConsumer):
             self._marked_at = read_to
         return 0
 
+    async def _take_turn(self) -> int:
+        """Let the queue be emptied first: another sender's file may be at its end, and parsing would slow down the reading."""
+        until = time.monotonic() + _GIVE_WAY_SECONDS
+        while self._is_storing_files() and time.monotonic() < until:  # noqa: ASYNC110 - a signal would cost every batch something
+            await asyncio.sleep(_GIVE_WAY_STEP_SECONDS)
+        return await self._turns.run_once()
+
+    def _is_storing_files(self) -> bool:
+        buffer = self._buffer
+        return self._reads_alone and not self._waits_for_room and buffer is not None and buffer.released < buffer.taken
+
     async def _receive(self, batch: Sequence[Delivered]) -> None:
         while not self._halted.is_set() and await self._reception.is_full():
+            self._waits_for_room = True
             await wait_for_any(self._halted, seconds=_LOOK_SECONDS)
+        self._waits_for_room = False
         await self._reception.receive(deliveries_of(batch))
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
@@ -104,6 +120,8 @@ class ReportConsumer(QueueConsumer):
                 await super()._consume(connection, buffer)
         except _AnotherReads:
             return
+        finally:
+            self._buffer = None
 
     async def _stand_by(self, channel: AbstractChannel) -> None:
         """Return when nobody reads the queue, when its reader needs help, or when this consumer is halted."""

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 import structlog
-from tenacity import RetryCallState
+from tenacity import RetryCallState, stop_when_event_set
 
 from messages.errors import StoreAway
 from store.contract import Transaction
@@ -45,8 +46,8 @@ class Turns:
     """Awaited before ``run_once`` takes a turn, while messages wait. It must return within a bounded time."""
     wake: Callable[[], None] = lambda: None
     """Called when a large turn begins."""
-    is_halted: Callable[[], bool] = lambda: False
-    """Tells whether the process stops, or an operator has paused the queue."""
+    halted: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set while the process stops, or an operator has paused the queue."""
     _may_be_passed: bool = field(default=False, init=False)
     _was_busy: bool = field(default=False, init=False)
 
@@ -57,7 +58,7 @@ class Turns:
             StoreAway: no turn could be leased, or the queue was halted during an outage.
         """
         was_busy, self._was_busy = self._was_busy, False
-        if self.is_halted() or not (was_busy or await self._has_turn(_is_any)):
+        if self.halted.is_set() or not (was_busy or await self._has_turn(_is_any)):
             return 0
         await self.before_turn()
         if (turn := await self._lease(_is_any)) is None:
@@ -109,17 +110,18 @@ class Turns:
             return None
 
         with bulk_work():
-            return None if self.is_halted() else await processor.store.write(unit)
+            return None if self.halted.is_set() else await processor.store.write(unit)
 
     def _lease_ends_at(self) -> datetime:
         return self.quarantine.processor.clock() + timedelta(seconds=self.lease_seconds)
 
     async def _hold_and_process(self, turn: Turn) -> None:
         """Keep the lease until the turn is done, also during an outage, so that an outage costs no attempt."""
+        stop = stop_when_event_set(cast("threading.Event", self.halted))
         renewing = asyncio.create_task(self._renew(turn))
         try:
             with bulk_work():
-                await retrying(StoreAway, stop=self._stops_waiting, on_failure=self._log_outage)(self._process, turn)
+                await retrying(StoreAway, stop=stop, on_failure=self._log_outage)(self._process, turn)
         except StoreAway:
             await self.quarantine.processor.store.write(lambda tx: backlog.give_back(tx, turn))
             raise
@@ -143,9 +145,6 @@ class Turns:
                 await self.quarantine.processor.finish(attempt, after_lost_attempts(turn.attempts - 1))
         else:
             await self.quarantine.run(attempt)
-
-    def _stops_waiting(self, _: RetryCallState) -> bool:
-        return self.is_halted()
 
     def _log_outage(self, state: RetryCallState) -> None:
         log.warning("store_away", queue=self.queue, reason=str(state.outcome and state.outcome.exception()))

@@ -1,6 +1,7 @@
 """Senders take turns, and a stored report is never lost, doubled or made late. Today is Monday, 15 June 2026."""
 
 import asyncio
+import random
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -200,8 +201,7 @@ async def test_a_file_that_ends_the_process_becomes_a_dead_letter_and_the_others
 
 
 async def test_a_live_worker_keeps_its_lease_during_an_outage_and_gives_it_back_when_it_stops(start, clock):
-    is_halted = False
-    worker, other = await start(lease_seconds=0.04, is_halted=lambda: is_halted), await start()
+    worker, other = await start(lease_seconds=0.04), await start()
     await worker.receive(*many("a1 a2"))
 
     class Away(Quarantine):
@@ -215,7 +215,7 @@ async def test_a_live_worker_keeps_its_lease_during_an_outage_and_gives_it_back_
         while (await worker.store.read(lambda tx: backlog.heads(tx, QUEUE)))[0].is_free(clock()):
             await asyncio.sleep(0.01)
     assert await other.turns.run_once() == 0
-    is_halted = True
+    worker.turns.halted.set()
     with pytest.raises(StoreAway):
         await waiting
     assert await worker.turns.run_once() == 0
@@ -232,6 +232,15 @@ async def test_a_worker_that_lost_its_lease_deletes_no_later_message(start, cloc
     await slow.store.write(lambda tx: backlog.hand_over(tx, turn, turn.messages, {}))
     await other.finish()
     assert await other.processed() == ["a1", "a2", "a3", "a4"]
+
+
+@pytest.mark.parametrize("size", [0, 256 * 1024, 600_000])
+async def test_a_body_comes_back_as_it_was_stored(store, size):
+    one = replace(sent("a1", file_name="a1.dat"), body=random.Random(size).randbytes(size))
+    await store.write(lambda tx: backlog.put_all(tx, QUEUE, [backlog.Arrival(one, CREATED)]))
+    lease = {"now": CREATED, "leased_until": CREATED, "most": 1, "day_of": datetime.date}
+    turn = await store.write(lambda tx: backlog.lease(tx, QUEUE, "a", **lease))
+    assert turn.messages[one.key].envelope == one
 
 
 async def test_what_may_not_rest_in_the_store_is_refused_at_once(start):
