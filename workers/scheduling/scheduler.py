@@ -81,6 +81,8 @@ class Scheduler:
         here = self.clock().astimezone(self.programme.policy.zone)
         due = [one for one in sweeps().values() if not isinstance(one, IntervalSweep) and one.at <= here.time()]
         for sweep in sorted(due, key=lambda one: one.at):
+            if stopping is not None and stopping.is_set():  # the last one may be cut off, and the next relies on it
+                break
             if waits_for_reports and await self._waits_for_reports(sweep, here):
                 continue
             if await self._tried(sweep, lambda: self.run_sweep(sweep, here.date(), stopping)) is not None:  # noqa: B023 - awaited at once

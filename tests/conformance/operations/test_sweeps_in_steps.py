@@ -103,6 +103,15 @@ async def test_a_run_that_was_cut_off_until_the_next_day_warns_nobody_twice(stor
     assert (await sent(store))["credential.expiring"] == 36
 
 
+async def test_a_stopping_process_begins_no_further_daily_sweep(store):
+    """The digest would miss the suspensions that were cut off, and the cleanups would count as done."""
+    await fill(store, USERS)
+    stopping = asyncio.Event()
+    stopping.set()
+    await scheduler(store).run_due(stopping)
+    assert await rows(store, "SELECT sweep FROM sweep_runs") == []
+
+
 @dataclass
 class Overtaken:
     """Changes the store after the sweep has read, just before its first write."""
