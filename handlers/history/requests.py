@@ -22,10 +22,12 @@ from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPers
 from messages.history_report import AnswerOutcome, ListedPerson
 from store.history import requests
 from store.history.requests import Request
+from store.operations import unprocessed
 from store.reviews import patients, proposals
 
 _ADVICE: Final = {
     "no-data": "No fills were found for this person. Another spelling of the name may find the patient.",
+    "none-yet": "No fills were found so far, but the newest files from pharmacies are not processed yet. Ask again in a few minutes.",
     "error": "Many new records are being read, and this person may be among them. Ask again in a few minutes.",
     "choose": "Choose the persons whom you mean. You may choose several.",
     "no-animal": "No fills were found for this animal. Only animals were searched. Try the owner's names and birth date.",
@@ -94,11 +96,12 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
     if not listed and not search.is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
     await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
+    may_lack_some = not search.is_complete or await unprocessed.oldest_at(context.tx) is not None
     if outcome == "no-data":
         await count_review(context, asker, keys_without_fills(criteria) if animal is None else ())
-        text = _ADVICE["no-data" if animal is None else "no-animal"]
+        text = _ADVICE["none-yet" if may_lack_some else "no-data" if animal is None else "no-animal"]
         return await answer(context, request.request_id, outcome, text=text, criteria=criteria, animal=animal)
-    text = _ADVICE["pending" if listed and not search.is_complete else "many" if len(found) > LISTED_MAX else outcome]
+    text = _ADVICE["pending" if listed and may_lack_some else "many" if len(found) > LISTED_MAX else outcome]
     return await answer(context, request.request_id, outcome, text=text, persons=tuple(listed.values()))
 
 
