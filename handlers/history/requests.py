@@ -27,7 +27,7 @@ from store.reviews import patients, proposals
 
 _ADVICE: Final = {
     "no-data": "No fills were found for this person. Another spelling of the name may find the patient.",
-    "none-yet": "No fills were found so far, but the newest files from pharmacies are not processed yet. Ask again in a few minutes.",
+    "none-yet": "No fills were found so far, but pharmacies' newest files are not processed yet. Ask again in a few minutes.",
     "error": "Many new records are being read, and this person may be among them. Ask again in a few minutes.",
     "choose": "Choose the persons whom you mean. You may choose several.",
     "no-animal": "No fills were found for this animal. Only animals were searched. Try the owner's names and birth date.",
