@@ -69,7 +69,7 @@ class Stage:
         """Run everything that is due at that time."""
         self.clock.now = at
         await self.project()
-        await self.scheduler.run_due()
+        await self.scheduler.run_due(waits_for_reports=False)  # no report is on its way, but the clock has jumped
         await self.rest()
 
     async def say(self, at: datetime, all_sent: Sequence[SentMessage]) -> None:

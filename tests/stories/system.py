@@ -80,7 +80,7 @@ class RunningSystem:
         assert moment >= self.clock.at, "time does not run backwards"
         await self.settled()  # what is on its way still goes by the hour at which it left
         self.clock.at = moment.astimezone(UTC)
-        await self.scheduler.run_due()
+        await self.scheduler.run_due(waits_for_reports=False)  # no report is on its way, but the clock has jumped
         self.wake_signal.send()
         await self.settled()
 

@@ -199,6 +199,7 @@ class QueueConsumer:
                 log.warning("acknowledgement_dropped", messages=len(batch), error=type(error).__name__)
                 raise BrokerAway("The channel closed before the acknowledgement.") from error
             buffer.release(batch)
+            del batch  # or its bodies would stay in memory until the next delivery
             with suppress(StoreAway):  # the next batch notices it, too
                 await self._failures.clear(self._part)
 

@@ -121,6 +121,11 @@ class Turns:
         renewing = asyncio.create_task(self._renew(turn))
         try:
             with bulk_work():
+                with suppress(
+                    StoreAway
+                ):  # Setting up the retries takes time, and keeps the bodies in memory for longer.
+                    await self._process(turn)
+                    return
                 await retrying(StoreAway, stop=stop, on_failure=self._log_outage)(self._process, turn)
         except StoreAway:
             await self.quarantine.processor.store.write(lambda tx: backlog.give_back(tx, turn))
