@@ -107,6 +107,10 @@ class BrokerAway(Transient):
     """RabbitMQ cannot be reached, or did not confirm in time."""
 
 
+class Unanswered(BrokerAway):
+    """RabbitMQ has confirmed a message, but the workers' answer did not come in time."""
+
+
 class MailerMisconfigured(Transient):
     """The mail server refuses our login or TLS. Sending pauses, and no attempt is counted."""
 

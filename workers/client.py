@@ -30,7 +30,7 @@ from handlers.secrets import SealingKey
 from messages.answer import Answer
 from messages.codec import encode
 from messages.envelope import MESSAGE_ID_BYTES_MAX
-from messages.errors import BrokerAway, Invalid, Malformed, Misconfigured, NotAuthorised
+from messages.errors import BrokerAway, Invalid, Malformed, Misconfigured, NotAuthorised, Unanswered
 from messages.message import Message, is_private
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
@@ -160,6 +160,7 @@ class Publisher:
     ) -> Answer:
         """Publish bytes unchanged and return the answer, as ``ask`` does. For gzipped bytes ``content_encoding`` is ``gzip``."""
         answer: Answer | None = None
+        failure = BrokerAway
         try:
             with self.answers_to(message_id) as answers:
                 async with asyncio.timeout(timeout_seconds):
@@ -167,13 +168,14 @@ class Publisher:
                         kind, body, content_type=content_type, message_id=message_id,
                         content_encoding=content_encoding, file_name=file_name, reply_to=DIRECT_REPLY,
                     )  # fmt: skip
+                    failure = Unanswered
                     while answer is None or (is_final and not answer.is_final):
                         answer = await answers.get()
                     return answer
         except TimeoutError:
             if answer is not None:
                 return answer
-            raise BrokerAway("No answer came in time. Ask again with the same message_id.") from None
+            raise failure("No answer came in time. Ask again with the same message_id.") from None
 
     @contextmanager
     def answers_to(self, message_id: str) -> Iterator[asyncio.Queue[Answer]]:

@@ -19,7 +19,7 @@ from store.dispensing.submissions import UncorrectedSubmission
 _FAULT_FACTS = ("check", "prescription", "fill_date", "field", "message", "for_vendor")
 
 
-@daily("07:00")
+@daily("07:00", waits_for_reports=True)
 async def error_reminders(context: Context) -> AsyncIterator[None]:
     """Remind senders for a week of records with errors. Each address gets one e-mail a day (rule 47)."""
     tx, today, programme, policy = context.tx, context.today, context.programme, context.policy

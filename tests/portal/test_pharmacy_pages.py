@@ -56,6 +56,24 @@ async def test_a_file_that_is_no_report_is_explained_and_stays_in_the_list(porta
     assert "scan.pdf Not accepted" in (await browser.open("/reports")).text
 
 
+async def test_a_report_that_waits_for_its_turn_is_called_received(portal, monkeypatch):
+    own, browser = await contact(portal)
+    await browser.open("/reports/new")
+    publish, ask = portal.broker.publish_body, portal.broker.ask
+
+    async def keep_files(kind, body, **properties):
+        if kind != "dispensation.file_uploaded":
+            await publish(kind, body, **properties)
+
+    def wait_for_no_file(message, **given):
+        return ask(message, **given | ({"timeout_seconds": 0} if message.kind == "dispensation.file_uploaded" else {}))
+
+    monkeypatch.setattr(portal.broker, "publish_body", keep_files)
+    monkeypatch.setattr(portal.broker, "ask", wait_for_no_file)
+    await browser.press("Send the report", {"Report file": own.file("1", own.record("7"))})
+    assert (browser.title, browser.errors) == ("Your report is received, but not checked yet", [])
+
+
 async def test_a_file_past_the_limit_is_not_sent(tmp_path):
     async with portal_in(tmp_path, file_bytes_max=3072) as portal:
         _, browser = await contact(portal)

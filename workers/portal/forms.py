@@ -8,7 +8,7 @@ from typing import Any
 from starlette.datastructures import ImmutableMultiDict
 
 from messages.answer import Answer
-from messages.errors import Invalid, Transient
+from messages.errors import Invalid, Transient, Unanswered
 from messages.message import Message
 from workers.portal import wording
 from workers.portal.fields import Field, Group, Mistake
@@ -44,6 +44,8 @@ class Form:
         """The error of each field by its name. That of the whole form has an empty name."""
         self.refusal: Answer | None = None
         """The workers' answer, if they refused the last message."""
+        self.is_unanswered = False
+        """Whether RabbitMQ has the last message, and the workers have not answered it yet."""
         self.id = visit.new_form_id()
         self._visit, self._sentences = visit, errors or {}
         visit.forms.append(self)
@@ -100,7 +102,8 @@ class Form:
                 self._place(fault.field, fault.code, fault.text)
         except Refused as refused:
             self.show_refusal(refused.answer)
-        except Transient:
+        except Transient as error:
+            self.is_unanswered = isinstance(error, Unanswered)
             self.id = self._visit.posted.get("_id")  # The message may have arrived, so the next try is the same one.
             self._visit.status = 503
             self.fail(wording.AWAY)

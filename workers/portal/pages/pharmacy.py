@@ -91,6 +91,8 @@ async def new_report(visit: Visit) -> Response:
         if answer is not None and answer.result is not None:
             form.errors.clear()  # the report explains a refusal better
             return _show(visit, result_of(answer, SubmissionReport))
+        if form.is_unanswered:
+            return _waits(visit)
     waiting = await visit.read_list("open_errors")
     return visit.render(
         "pharmacy/new.html",
@@ -120,6 +122,8 @@ async def zero_report(visit: Visit) -> Response:
     if await form.send(DispensationZeroReported):
         days = " to ".join(dict.fromkeys(wording.day(form.values[name]) for name in ("from_on", "to_on")))
         return visit.redirect("/reports", f"Your zero report for {days} is accepted. You get a confirmation by e-mail.")
+    if form.is_unanswered:
+        return _waits(visit)
     missing = [one for one in (await visit.read_list("missing_days")).items if isinstance(one, MissingDays)]
     return visit.render(
         "pharmacy/zero.html", "Report days with nothing dispensed", form=form, pharmacies=pharmacies, missing=missing,
@@ -129,6 +133,13 @@ async def zero_report(visit: Visit) -> Response:
 
 async def _pharmacies(visit: Visit) -> Sequence[OwnPharmacy]:
     return [one for one in (await visit.read_list("pharmacies")).items if isinstance(one, OwnPharmacy)]
+
+
+def _waits(visit: Visit) -> Response:
+    """Say that a report waits for its turn. This page asks the workers nothing, because they may be stopped."""
+    visit.status = 202
+    visit.forms.clear()
+    return visit.render("pharmacy/waits.html", "Your report is received, but not checked yet", back=_BACK)
 
 
 def _show(visit: Visit, report: SubmissionReport) -> Response:
