@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import re
 import zlib
@@ -60,6 +61,7 @@ _FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
 )
 
 _FAULTS_MAX = 100
+_STEP_BYTES = 4 * 1024 * 1024
 _LARGE_BYTES = 64 * 1024
 # Pydantic needs 0.7 KB for each object and 1 KB for each unknown field. The longest lists have 5,000 items of about ten objects.
 _OBJECTS_MAX = 60_000
@@ -153,6 +155,16 @@ def encode(message: Message) -> tuple[bytes, str]:
     return message.model_dump_json(exclude_none=True).encode(), JSON
 
 
+def _in_steps(unpacker: zlib._Decompress, packed: bytes, bytes_max: int) -> bytes:
+    """Unpack up to so many bytes. In one call, zlib would need twice their memory."""
+    unpacked = io.BytesIO()
+    while not unpacker.eof and (room := bytes_max - unpacked.tell()) > 0:
+        if not unpacked.write(unpacker.decompress(packed, min(room, _STEP_BYTES))):
+            break
+        packed = unpacker.unconsumed_tail
+    return unpacked.getvalue()
+
+
 def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
     body, bytes_max = envelope.body, limits.body_bytes_max(model.kind)
     if envelope.size > bytes_max:
@@ -172,7 +184,7 @@ def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
         bytes_max = limits.file_unpacked_bytes_max
     unpacker = zlib.decompressobj(wbits=31)
     try:
-        unpacked = unpacker.decompress(body, min(_stated_size(body), bytes_max) + 1)
+        unpacked = _in_steps(unpacker, body, min(_stated_size(body), bytes_max) + 1)
     except zlib.error as error:
         raise Malformed("The body is not gzip.", field="body", code="not_gzip") from error
     if len(unpacked) > bytes_max:
