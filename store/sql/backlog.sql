@@ -51,8 +51,13 @@ WHERE queue = :queue AND sender = :sender AND no >= :first AND no <= :last
 SELECT o.no, o.part, o.body FROM backlog b JOIN backlog_bodies o ON o.no = b.no
 WHERE b.no >= :first AND b.no <= :last AND b.lease = :lease
 
--- name: renew
+-- name: renew sqlite
 UPDATE backlog SET leased_until = :leased_until WHERE no = :no AND lease = :lease
+
+-- name: renew postgres
+-- The transaction that finishes the message locks its row. To wait for it would hold a connection, and make parsing pause.
+UPDATE backlog SET leased_until = :leased_until
+WHERE no = (SELECT no FROM backlog WHERE no = :no AND lease = :lease FOR UPDATE SKIP LOCKED)
 
 -- name: give_back
 UPDATE backlog SET lease = NULL, leased_until = NULL, attempts = attempts - 1 WHERE no = :no AND lease = :lease

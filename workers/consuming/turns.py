@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -30,10 +30,6 @@ LEASE_SECONDS: Final = 20.0
 _RENEWALS_A_LEASE = 4
 
 
-async def _go_on() -> None:
-    """Wait for nothing."""
-
-
 @dataclass(slots=True)
 class Turns:
     """Leases and processes turns. A process holds one large file at a time, and small turns of other senders pass it."""
@@ -42,8 +38,6 @@ class Turns:
     queue: str
     messages_max: int
     lease_seconds: float = LEASE_SECONDS
-    before_turn: Callable[[], Awaitable[None]] = _go_on
-    """Awaited before ``run_once`` takes a turn, while messages wait. It must return within a bounded time."""
     wake: Callable[[], None] = lambda: None
     """Called when a large turn begins."""
     halted: asyncio.Event = field(default_factory=asyncio.Event)
@@ -60,7 +54,6 @@ class Turns:
         was_busy, self._was_busy = self._was_busy, False
         if self.halted.is_set() or not (was_busy or await self._has_turn(_is_any)):
             return 0
-        await self.before_turn()
         if (turn := await self._lease(_is_any)) is None:
             return 0
         # Nothing runs beside a message that may have ended the last process.
@@ -121,9 +114,8 @@ class Turns:
         renewing = asyncio.create_task(self._renew(turn))
         try:
             with bulk_work():
-                with suppress(
-                    StoreAway
-                ):  # Setting up the retries takes time, and keeps the bodies in memory for longer.
+                # Setting up the retries takes time, and keeps the bodies in memory for longer.
+                with suppress(StoreAway):
                     await self._process(turn)
                     return
                 await retrying(StoreAway, stop=stop, on_failure=self._log_outage)(self._process, turn)
