@@ -30,8 +30,10 @@ def _query(asked: ListRequested) -> str:
         return "lists_registrations.one"
     if asked.search:
         return "lists_registrations.found"
-    if asked.state in ("all", "pending"):
-        return f"lists_registrations.{asked.state}"
+    if asked.state == "all":
+        return "lists_registrations.all"
+    if asked.state == "pending":
+        return "lists_registrations.pending"
     return "lists_registrations.in_state" if asked.state else "lists_registrations.waiting"
 
 
