@@ -81,6 +81,11 @@ class Reception:
                 await self.processor.write_noted(lambda tx: backlog.put_all(tx, self.queue, stored))
             self.wake()
 
+    @property
+    def has_several_senders(self) -> bool:
+        """Return whether the backlog had more than one sender when the last batch was received."""
+        return len(self._senders) > 1
+
     async def is_full(self) -> bool:
         """Tell whether the backlog has reached a limit. A backlog with room is counted once a second."""
         if not self._senders or time.monotonic() < self._room_known_until:

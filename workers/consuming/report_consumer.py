@@ -22,6 +22,8 @@ from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped
 _LOOK_SECONDS = 1.0
 _GIVE_WAY_SECONDS, _GIVE_WAY_STEP_SECONDS = 1.0, 0.01
 """How long a turn waits at most for the queue of files to be emptied, and how often it looks."""
+_GIVE_WAY_ALONE_SECONDS = 5.0
+"""The same while the backlog has one sender, who then delays only itself."""
 _HELP_AFTER_SECONDS = 60.0
 """A reader that leaves the queue filled for so long may hang. Then other workers join it, at the cost of the order."""
 _MARK_EVERY = timedelta(minutes=1)
@@ -94,8 +96,11 @@ class ReportConsumer(QueueConsumer):
 
     async def _take_turn(self) -> int:
         """Let the queue be emptied first: another sender's file may be at its end, and parsing would slow down the reading."""
-        until = time.monotonic() + _GIVE_WAY_SECONDS
-        while self._is_storing_files() and time.monotonic() < until:  # noqa: ASYNC110 - a signal would cost every batch something
+        began = time.monotonic()
+        while self._is_storing_files():
+            most = _GIVE_WAY_SECONDS if self._reception.has_several_senders else _GIVE_WAY_ALONE_SECONDS
+            if time.monotonic() - began >= most:
+                break
             await asyncio.sleep(_GIVE_WAY_STEP_SECONDS)
         return await self._turns.run_once()
 
