@@ -158,8 +158,10 @@ class _Users:
         no = state.patients_of(file, place + 1)[place] if number % 4 < 3 else chance.randrange(0, _PEOPLE, 2)
         who = state.person(no)
         born_on = date.fromisoformat(who.born_on)
-        asked = {1: born_on.replace(year=born_on.year + 4), 2: date(1920, 1, 1)}.get(number % 4, born_on)
-        patient = Criteria(last_name=who.last_name, first_name=who.first_name, date_of_birth=asked)
+        asked = born_on.replace(year=born_on.year + 4) if number % 4 == 1 else born_on
+        patient = Criteria(
+            last_name="Wyeth" if number % 4 == 2 else who.last_name, first_name=who.first_name, date_of_birth=asked
+        )
         answer = await HistoryClient(self.portal, f"D{number % DOCTORS}").request(patient)
         numbers = [one.prescription_number for one in answer.report.fills] if answer.report else []
         is_right = (
@@ -168,7 +170,9 @@ class _Users:
             answer.outcome == "no-data",
             len(numbers) >= 30,
         )
-        self.wrong += not is_right[number % 4]
+        if not is_right[number % 4]:
+            self.wrong += 1
+            print(f"Search {number} for {who} of file {file} ended as {answer.outcome}: {answer.text}")
 
     async def _log_in(self, number: int) -> None:
         message_id, kind = new_message_id(), AccountLoginAttempted.kind

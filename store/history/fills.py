@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
+from bisect import bisect
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -136,6 +137,7 @@ async def _searched(tx: Transaction, *, looks: int = 3) -> _Searched:
     ends = [progress["passed_seq"], *(seq for seq in seqs if seq > progress["passed_seq"]), sys.maxsize]
     spans = [(seq, seq) for seq in late.difference(seqs)]
     spans += [(before + 1, after - 1) for before, after in pairwise(ends) if after - before > 1]
+    spans = await _with_gaps_apart(tx, spans, progress)
     if len(seqs) <= SEARCHED_MAX and not await tx.row("unread.beyond", spans=json.dumps(spans), most=SEARCHED_MAX):
         return _Searched(seqs, spans, progress["unkeyed_seq"])
     # On PostgreSQL a file may have been stored or read between these statements. Its records then counted as single ones.
@@ -146,6 +148,17 @@ async def _searched(tx: Transaction, *, looks: int = 3) -> _Searched:
         return await _searched(tx, looks=looks - 1)
     passed, upto, missing = await _first_records(tx, progress)
     return _Searched((), [(passed + 1, upto)], missing)
+
+
+async def _with_gaps_apart(tx: Transaction, spans: Sequence[tuple[int, int]], progress: Row) -> list[tuple[int, int]]:
+    """Give the numbers of unfinished messages their own spans, so that statements can skip a file while it is being stored."""
+    gaps = await tx.rows("unread.gaps", after=progress["passed_seq"])
+    starts = sorted({progress["newest_seq"] + 1, *(one for gap in gaps for one in (gap["first"], gap["last"] + 1))})
+    return [
+        (start, next_start - 1)
+        for first, last in spans
+        for start, next_start in pairwise([first, *starts[bisect(starts, first) : bisect(starts, last)], last + 1])
+    ]
 
 
 async def _first_records(tx: Transaction, progress: Row) -> tuple[int, int, int | None]:

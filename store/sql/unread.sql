@@ -27,15 +27,30 @@ DELETE FROM unread_persons WHERE seq IN (
 -- The messages that stored records after the projection had passed them.
 SELECT l.seq FROM projection_late AS l WHERE (SELECT min(d.seq) FROM dispensations AS d WHERE d.seq = l.seq) IS NOT NULL
 
+-- name: gaps sqlite
+-- A reader never meets the rows of an open transaction.
+SELECT :after AS first, :after AS last WHERE 0
+
+-- name: gaps postgres
+-- The numbers that are missing before each of the newest messages. They may belong to an open transaction.
+SELECT previous + 1 AS first, seq - 1 AS last FROM (
+    SELECT seq, coalesce(lag(seq) OVER (ORDER BY seq), :after) AS previous
+    FROM (SELECT seq FROM inbox WHERE seq > :after ORDER BY seq DESC LIMIT 1000) AS newest
+) AS pairs WHERE seq > previous + 1
+
 -- name: beyond sqlite
 -- Returns a row if these spans of messages have more than so many records. A span is its first and its last message.
 SELECT d.seq FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
 WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1 LIMIT 1 OFFSET :most
 
 -- name: beyond postgres
+-- A span without a visible message is left out, here and below: the index also has the records of an open transaction.
 SELECT d.seq FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
 CROSS JOIN LATERAL (SELECT seq FROM dispensations
-    WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint) ORDER BY seq OFFSET 0) AS d
+    WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
+        AND EXISTS (SELECT 1 FROM inbox WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
+            UNION ALL SELECT 1 FROM origins WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint))
+    ORDER BY seq OFFSET 0) AS d
 LIMIT 1 OFFSET :most
 
 -- name: persons sqlite
@@ -49,6 +64,8 @@ SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, p
 FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
 CROSS JOIN LATERAL (SELECT patient_last_name, patient_first_name, patient_born_on, patient_gender, patient_zip, species
     FROM dispensations WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint) AND state = 'active'
+        AND EXISTS (SELECT 1 FROM inbox WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
+            UNION ALL SELECT 1 FROM origins WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint))
     ORDER BY seq OFFSET 0) AS d
 
 -- name: born_on sqlite
@@ -85,5 +102,7 @@ CROSS JOIN LATERAL (SELECT dispenser, prescription_number, filled_on, fill_numbe
     patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi, written_on, days_supply,
     product_id, ingredients, marks, payment_type, original, state, revision, received_on, said_at
     FROM dispensations WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
+        AND EXISTS (SELECT 1 FROM inbox WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
+            UNION ALL SELECT 1 FROM origins WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint))
         AND patient_born_on = :born_on OFFSET 0) AS d
 WHERE state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on

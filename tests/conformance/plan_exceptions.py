@@ -36,7 +36,8 @@ BOUNDED = {
     "what the projection has not reached, up to a limit": "fills.unread:dispensations unread.beyond:dispensations "
     "unread.born_on:dispensations unread.persons:dispensations",
     "the states of open registrations": "lists_registrations.waiting:registrations",
-    "stops at the first row, or reads none": "inbox.claim:deferred patients.decide:patient_aliases",
+    "stops at the first row, or reads none": "inbox.claim:deferred patients.decide:patient_aliases unread.beyond:inbox "
+    "unread.beyond:origins unread.born_on:inbox unread.born_on:origins unread.persons:inbox unread.persons:origins",
     "the parts of the messages of one turn": "backlog.bodies:backlog_bodies",
     "the few messages that reused an id": "overview.messages:dead_letters",
     "the console reads what waits or is open now": "deferred.causes:deferred overview.deferred:deferred "

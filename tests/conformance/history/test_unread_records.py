@@ -1,5 +1,6 @@
 """Rule 90: A report has the records that the projection has not read, or says that it may lack them. On both stores."""
 
+import json
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
@@ -17,7 +18,7 @@ from store.operations import retention
 from store.reviews import projection_progress
 from tests.conformance.history.test_proposals import ADMINISTRATOR
 from tests.conformance.history.test_search_in_a_backlog import fill_of, send_file
-from tests.helpers.databases import change
+from tests.helpers.databases import change, rows
 from tests.helpers.histories import Office
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW, know_drugs
@@ -95,3 +96,21 @@ async def test_a_commit_during_a_search_does_not_make_it_incomplete(office, monk
         await office.read_all()
 
     assert await office.store.read(lambda tx: fills.is_complete(Earlier(tx, dict(before))))
+
+
+@pytest.mark.parametrize("store_url", ["postgres"], indirect=True)
+async def test_a_gap_in_the_inbox_has_its_own_span_which_counts_once_its_message_is_committed(office):
+    for _ in range(3):
+        await office.fills(*ROBIN)
+    [_, (open_seq,), _] = await rows(office.store, "SELECT seq FROM dispensations ORDER BY seq")
+    await change(office.store, f"CREATE TABLE hidden AS SELECT * FROM inbox WHERE seq = {open_seq}")
+    await change(office.store, f"DELETE FROM inbox WHERE seq = {open_seq}")
+    spans = (await office.store.read(fills._searched)).spans
+    assert (open_seq, open_seq) in spans
+
+    async def found(tx):
+        return len(await tx.rows("unread.persons", spans=json.dumps(spans)))
+
+    assert await office.store.read(found) == 2
+    await change(office.store, "INSERT INTO inbox OVERRIDING SYSTEM VALUE SELECT * FROM hidden")
+    assert await office.store.read(found) == 3
