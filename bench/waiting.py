@@ -159,9 +159,8 @@ class _Users:
         who = state.person(no)
         born_on = date.fromisoformat(who.born_on)
         asked = born_on.replace(year=born_on.year + 4) if number % 4 == 1 else born_on
-        patient = Criteria(
-            last_name="Wyeth" if number % 4 == 2 else who.last_name, first_name=who.first_name, date_of_birth=asked
-        )
+        named = who._replace(last_name="Wyeth", first_name="Hugh") if number % 4 == 2 else who
+        patient = Criteria(last_name=named.last_name, first_name=named.first_name, date_of_birth=asked)
         answer = await HistoryClient(self.portal, f"D{number % DOCTORS}").request(patient)
         numbers = [one.prescription_number for one in answer.report.fills] if answer.report else []
         is_right = (

@@ -46,12 +46,26 @@ CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE d.dispenser = r.dispe
 WHERE d.state = 'active'
 ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
 
--- name: unread_messages
+-- name: unread_messages sqlite
 -- The last message that the projection has passed, the newest one, the first with unread records, and the first that stored
 -- records after it was passed.
 -- After an upgrade, unkeyed_seq is the first message with records until all records have their present patient keys.
 SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
     (SELECT min(seq) FROM dispensations WHERE seq > passed_seq) AS unread_seq,
+    (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
+    (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL) AS unkeyed_seq
+FROM projections WHERE name = 'treatments'
+
+-- name: unread_messages postgres
+-- unread_seq is any message that may have unread records. The first entry of their index may be hidden behind all those of an open
+-- transaction, so this goes by the messages.
+SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
+    coalesce(
+        (SELECT min(seq) FROM origins WHERE seq > passed_seq),
+        (SELECT i.seq FROM inbox AS i WHERE i.seq > passed_seq
+            AND (SELECT d.seq FROM dispensations AS d WHERE d.seq = i.seq ORDER BY d.seq, d.patient_born_on LIMIT 1) IS NOT NULL
+        ORDER BY i.seq LIMIT 1)
+    ) AS unread_seq,
     (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
     (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL) AS unkeyed_seq
 FROM projections WHERE name = 'treatments'

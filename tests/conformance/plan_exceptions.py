@@ -34,7 +34,7 @@ BOUNDED = {
     "the ids that begin with one patient's key": "releases.of_keys:history_releases sharing.merged:patient_aliases "
     "sharing.standing:clinical_alerts sharing.standing:patient_aliases sharing.standing:treatments",
     "what the projection has not reached, up to a limit": "fills.unread:dispensations unread.beyond:dispensations "
-    "unread.born_on:dispensations unread.persons:dispensations",
+    "unread.born_on:dispensations unread.persons:dispensations fills.unread_messages:inbox",
     "the states of open registrations": "lists_registrations.waiting:registrations",
     "stops at the first row, or reads none": "inbox.claim:deferred patients.decide:patient_aliases unread.beyond:inbox "
     "unread.beyond:origins unread.born_on:inbox unread.born_on:origins unread.persons:inbox unread.persons:origins",
