@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from operator import attrgetter
 from typing import Final
 from zlib import crc32
 
 from handlers.names import sound_of, surname
-from messages.asap.values import Memo
 from store.background import giving_way
 from store.dispensing.dispensations import Content
 from store.dispensing.unread_persons import Packed, Written, pack
@@ -25,16 +25,17 @@ def sound_number(last_name: str, first_name: str) -> int:
 
 def patients_by_sound(runs: Iterable[Iterable[Content]]) -> Packed:
     """Return the patients of some runs of records, as they are stored."""
-    of_last, of_first = Memo(_of_last_name), Memo(_of_name)
     by_sound: dict[int, list[Written]] = {}
     for written in giving_way(dict.fromkeys(_patient_in(content) for run in runs for content in run), every=256):
-        by_sound.setdefault(of_last[written[0]] + of_first[written[1]], []).append(written)
+        by_sound.setdefault(_of_last_name(written[0]) + _of_name(written[1]), []).append(written)
     return pack(by_sound)
 
 
+@lru_cache(maxsize=16_384)  # Common names are in most files.
 def _of_last_name(name: str) -> int:
     return _of_name(surname(name))
 
 
+@lru_cache(maxsize=16_384)
 def _of_name(name: str) -> int:
     return crc32(sound_of(name).encode(errors="replace")) >> 2  # The sum of two has 31 bits.

@@ -15,6 +15,7 @@ from store.contract import Transaction
 _LAST: Final = 2**31 - 1
 """Greater than the number of any sound. The migration and the statements have it, too."""
 _SOUNDS_A_ROW: Final = 24  # Such a row fits into a page, and PostgreSQL does not compress it.
+_as_json: Final = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 Written = Sequence[str]
 """Last name, first name, birth date, sex, ZIP code and species, as a record has them."""
@@ -27,7 +28,7 @@ def pack(by_sound: Mapping[int, Sequence[Written]]) -> Packed:
     sounds, rows = sorted(by_sound), []
     for start in giving_way(range(0, len(sounds), _SOUNDS_A_ROW)):
         some = sounds[start : start + _SOUNDS_A_ROW]
-        persons = json.dumps({sound: by_sound[sound] for sound in some}, separators=(",", ":"), check_circular=False)
+        persons = _as_json({sound: by_sound[sound] for sound in some})
         rows.append((_LAST if some[-1] == sounds[-1] else some[-1], persons))
     return rows
 
