@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import uuid
 from urllib.parse import quote, urlsplit
@@ -82,10 +81,7 @@ async def test_a_deleted_user_is_refused_and_not_told_to_try_again(logins, rabbi
     with pytest.raises(NotAuthorised) as refused:
         async with logins.sending(basic(user, PASSWORD), "127.0.0.1") as publisher:
             ask_management(rabbitmq, "DELETE", f"/api/users/{quote(user, safe='')}")
-            async with asyncio.timeout(30):
-                while True:  # RabbitMQ closes the user's connection a moment after its answer.
-                    await publisher.publish_body(
-                        "ticket.opened", b"{}", content_type="application/json", message_id="m1"
-                    )
-    assert refused.value.code == "login_refused"
+            await publisher.publish_body("ticket.opened", b"{}", content_type="application/json", message_id="m1")
+    # RabbitMQ takes the user's rights a moment before it closes the connection.
+    assert refused.value.code in ("login_refused", "not_authorised")
     ask_management(rabbitmq, "PUT", f"/api/users/{quote(user, safe='')}", b'{"password": "another", "tags": ""}')
