@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -70,18 +70,12 @@ class ReportConsumer(QueueConsumer):
         serve = partial(
             run_until_stopped, stopping=self._stopping, failures=self._failures, wake_signal=self._work_signal
         )
-        tasks = [
-            asyncio.create_task(super().run()),
-            asyncio.create_task(serve(f"backlog of {self.queue}", self._take_turn)),
-            asyncio.create_task(serve(f"small turns of {self.queue}", self._turns.pass_once)),
-            asyncio.create_task(serve(f"mark of {self.queue}", self._mark, wake_signal=None)),
-        ]
-        try:
-            await asyncio.gather(*tasks)
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.wait(tasks)
+        await _together(
+            super().run(),
+            serve(f"backlog of {self.queue}", self._take_turn),
+            serve(f"small turns of {self.queue}", self._turns.pass_once),
+            serve(f"mark of {self.queue}", self._mark, wake_signal=None),
+        )
 
     async def _mark(self) -> int:
         """Store up to when the queue has been read: once a minute, and at once on a new day. Return 0 for the service loop."""
@@ -140,13 +134,7 @@ class ReportConsumer(QueueConsumer):
             await wait_for_any(self._halted, seconds=_uneven(_LOOK_SECONDS))
 
     async def _watch(self, connection: AbstractConnection) -> None:
-        tasks = [asyncio.create_task(super()._watch(connection)), asyncio.create_task(self._follow(connection))]
-        try:
-            await asyncio.gather(*tasks)
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.wait(tasks)
+        await _together(super()._watch(connection), self._follow(connection))
 
     async def _follow(self, connection: AbstractConnection) -> None:
         """Note each moment at which the queue was empty, as soon as the deliveries before it are acknowledged.
@@ -173,6 +161,17 @@ class ReportConsumer(QueueConsumer):
         """Return how many messages no consumer holds, and the number of consumers."""
         queue = await channel.declare_queue(self.queue, passive=True, timeout=self._settings.watch_seconds)
         return queue.declaration_result.message_count or 0, queue.declaration_result.consumer_count or 0
+
+
+async def _together(*parts: Coroutine[None, None, None]) -> None:
+    """Run the parts until all end or one fails. Unlike a task group, raise its error as it is, because callers go by its type."""
+    tasks = [asyncio.create_task(part) for part in parts]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
 
 
 def _uneven(seconds: float) -> float:
