@@ -178,11 +178,16 @@ class People:
         return secret
 
 
+def _until_midday():
+    now = datetime.now(UTC)
+    return now.replace(hour=17, minute=0) - now
+
+
 @dataclass
 class Clock:
-    """The real time, and as much later as the test wants."""
+    """A running clock that begins at midday in Connecticut, so that the same sweeps are due whenever a test runs."""
 
-    ahead: timedelta = timedelta()
+    ahead: timedelta = field(default_factory=_until_midday)
 
     def __call__(self):
         return datetime.now(UTC) + self.ahead

@@ -40,8 +40,7 @@ async def test_whoever_may_administer_gets_the_e_mails_once_and_nobody_else(tmp_
         for category in ("high", "critical"):
             await ticket(portal, category)
         await portal.does(ConductReported, case_id="c", what="suspected_misuse", text="Seen.")
-        portal.clock.later(days=7)
-        portal.clock.later(hours=20 - portal.clock().hour)
+        portal.clock.later(days=7, hours=3)
         await portal.catch_up()
 
         def got(person, notice):
@@ -74,7 +73,7 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     assert "Lost three times." in staff.text and f"Posted by {doctor.name}" in staff.text
     assert "is on leave" in (await staff.follow(doctor.name)).text
 
-    portal.clock.later(hours=44 - portal.clock().hour)
+    portal.clock.later(days=1, hours=3)
     await portal.catch_up()
     mails = [*await portal.mails(admin.email), *await portal.mails(applicant.email)]
     words = re.sub(r"https://\S+", "", " ".join(mail.text for mail in mails))

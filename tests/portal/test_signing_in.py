@@ -30,7 +30,6 @@ def codes_of(browser):
 
 
 async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
-    portal.clock.later(hours=(17 - portal.clock().hour) % 24)  # Near midnight, daylight saving time would add a day.
     doctor, other = await portal.person(), await portal.person()
     said = [(await signed_in(portal, doctor, "Not-The-One1")) for _ in range(4)]
     assert said[0].errors == ["The e-mail address or the password is wrong."]
