@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import uuid
 from urllib.parse import quote, urlsplit
 
 import pytest
 
-from messages.errors import NotAuthorised
+from messages.errors import Misconfigured, NotAuthorised
 from tests.helpers.servers import ask_management
 from tests.integration.test_entrance import basic
 from workers.web.broker_logins import BrokerLogins
@@ -77,11 +78,22 @@ async def test_a_withdrawn_login_is_refused_within_a_minute(rabbitmq, amqp_url, 
         await logins.close()
 
 
+async def until_login_is_refused(publisher):
+    """RabbitMQ closes a deleted user's connection a moment after its answer. Only then does the publisher log in again."""
+    async with asyncio.timeout(30):
+        while True:
+            try:
+                await publisher.connect()
+            except Misconfigured:
+                return
+            await asyncio.sleep(0.01)
+
+
 async def test_a_deleted_user_is_refused_and_not_told_to_try_again(logins, rabbitmq, user):
     with pytest.raises(NotAuthorised) as refused:
         async with logins.sending(basic(user, PASSWORD), "127.0.0.1") as publisher:
             ask_management(rabbitmq, "DELETE", f"/api/users/{quote(user, safe='')}")
+            await until_login_is_refused(publisher)
             await publisher.publish_body("ticket.opened", b"{}", content_type="application/json", message_id="m1")
-    # RabbitMQ takes the user's rights a moment before it closes the connection.
-    assert refused.value.code in ("login_refused", "not_authorised")
+    assert refused.value.code == "login_refused"
     ask_management(rabbitmq, "PUT", f"/api/users/{quote(user, safe='')}", b'{"password": "another", "tags": ""}')
