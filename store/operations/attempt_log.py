@@ -12,9 +12,8 @@ from datetime import datetime
 from typing import Literal
 
 from store.contract import Transaction, as_text
+from store.messaging.inbox import Key
 
-Key = tuple[str, str]
-"""Sender and message id."""
 Noted = Literal["begun", "redelivered", "failed", "waiting"]
 
 

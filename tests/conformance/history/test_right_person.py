@@ -13,21 +13,12 @@ from messages.patient import NamedPatient, PatientMergeDeclined, PatientRejoined
 from messages.review import ReviewRecorded
 from tests.conformance.history.test_proposals import ADMINISTRATOR, merge, proposals
 from tests.helpers.databases import change, rows
-from tests.helpers.histories import Office, a_key
-from tests.helpers.people import PRESCRIBER, open_account
-from tests.helpers.records import know_drugs
+from tests.helpers.histories import a_key
 
 MARIA = ("Maria", "Olmedo", "1991-05-06")
 KEY = patient_key(Person("Olmedo", "Maria", "1991-05-06", "F", ""))
 STAMFORD = {"address": "7 OTHER AVE", "city": "STAMFORD", "zip": "06902"}
 LICENSE = {"id_qualifier": "06", "id": "555000114"}
-
-
-@pytest.fixture
-async def office(store):
-    await know_drugs(store)
-    await open_account(store, "ADA", PRESCRIBER, dea="AS1234563")
-    return Office(store)
 
 
 async def twins(office):

@@ -19,19 +19,10 @@ from store.reviews import projection_progress
 from tests.conformance.history.test_proposals import ADMINISTRATOR
 from tests.conformance.history.test_search_in_a_backlog import fill_of, send_file
 from tests.helpers.databases import change, rows
-from tests.helpers.histories import Office
-from tests.helpers.people import PRESCRIBER, open_account
-from tests.helpers.records import NOW, know_drugs
+from tests.helpers.records import NOW
 from workers.history_page.page import answer_page
 
 ROBIN, MISTYPED = ("Robin", "Alder", "1980-03-04"), ("Robin", "Alder", "1980-04-03")
-
-
-@pytest.fixture
-async def office(store):
-    await know_drugs(store)
-    await open_account(store, "ADA", PRESCRIBER, dea="AS1234563")
-    return Office(store)
 
 
 async def test_a_report_has_the_new_fill_under_a_merged_birth_date_whose_other_fills_are_old(office):
