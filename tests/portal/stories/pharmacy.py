@@ -36,7 +36,7 @@ async def test_story_9_a_pharmacy_corrects_a_record_that_no_other_can_see_or_voi
     await send(second, own.file("2", own.record("7001", "02")))
     await expect(second.get_by_role("alert")).to_contain_text("You are not the contact")
     await press(second, "Pharmacy reports")
-    await expect(second.locator("main")).to_contain_text("No file or zero report has arrived")
+    await expect(second.locator("main")).to_contain_text("No file or zero report has been checked")
     await expect(second.locator("main")).not_to_contain_text("7002")
 
     await page.goto(await site.link(own.email, "submission.status_report"))
