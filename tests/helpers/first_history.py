@@ -10,11 +10,11 @@ import email.policy
 import json
 import shutil
 import subprocess
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from tests.helpers.servers import starting_alone, wait_until
+from tests.helpers.servers import wait_until
 
 FDA = Path(__file__).parents[1] / "house" / "fda"
 FILE = """\
@@ -51,9 +51,7 @@ class Terminal:
     @contextmanager
     def running(self, *words):
         """Run a site while the block runs. Yield what it printed until it was ready."""
-        starting = ExitStack()
-        starting.enter_context(starting_alone())
-        with starting, subprocess.Popen([*self.command, *words], stderr=subprocess.STDOUT, **self._options) as process:
+        with subprocess.Popen([*self.command, *words], stderr=subprocess.STDOUT, **self._options) as process:
             try:
                 said = ""
                 for line in process.stdout:
@@ -62,7 +60,6 @@ class Terminal:
                         break
                 else:
                     raise AssertionError(said)
-                starting.close()
                 yield said
             finally:
                 process.terminate()

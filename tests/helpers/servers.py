@@ -110,16 +110,6 @@ def fresh_database(server: Database, *, empty: bool = False) -> Iterator[str]:
             runner.run(database.aclose())
 
 
-@contextmanager
-def starting_alone():
-    """Let one site start at a time. Two that start together find the same default ports free, and one of them ends."""
-    cache = Path(__file__).parents[2] / ".cache"
-    cache.mkdir(exist_ok=True)
-    with (cache / "starting.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
-
-
 def wait_until(condition: Callable[[], bool], what: str, *, seconds: float = 20) -> None:
     """Return when the condition is true. Fail with the text ``what`` after the time limit. It blocks the event loop."""
     deadline = time.monotonic() + seconds

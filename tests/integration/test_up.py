@@ -13,7 +13,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -23,7 +23,7 @@ from aio_pika.abc import AbstractChannel, AbstractQueue
 
 from messages.files.uploads import message_id_of
 from tests.helpers.forked import run_pmp
-from tests.helpers.servers import processes_of, starting_alone, wait_until
+from tests.helpers.servers import processes_of, wait_until
 from tests.helpers.sftp import Clients
 
 ROOT = Path(__file__).parents[2]
@@ -46,19 +46,9 @@ def environment(folder: Path, **more: str) -> dict[str, str]:
 @contextmanager
 def running(folder: Path) -> Iterator[tuple[subprocess.Popen[str], Mapping[str, str]]]:
     """``pmp up`` when it is ready, and the variables in the file that it names for clients."""
-    starting = ExitStack()
-    starting.enter_context(starting_alone())
-    with (
-        starting,
-        subprocess.Popen(
-            [*PMP, "up"],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            cwd=folder,
-            env=environment(folder),
-        ) as process,
-    ):
+    with subprocess.Popen(
+        [*PMP, "up"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder, env=environment(folder)
+    ) as process:
         try:
             assert process.stdout is not None
             lines: list[str] = []
@@ -68,7 +58,6 @@ def running(folder: Path) -> Iterator[tuple[subprocess.Popen[str], Mapping[str, 
                     break
             else:
                 raise AssertionError("".join(lines))
-            starting.close()
             file = folder / ".local" / "env"
             variables = variables_in(file)
             assert stat.S_IMODE(file.stat().st_mode) == 0o600

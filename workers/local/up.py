@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import socket
 import sys
 from collections.abc import AsyncIterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, asynccontextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -48,6 +47,7 @@ from workers.settings import Settings
 from workers.settings.descriptions import masked
 from workers.web.console.guard import is_loopback
 from workers.web.role import new_link
+from workers.web.serve import reserved
 
 Server = TypeVar("Server")
 
@@ -59,10 +59,10 @@ async def up(settings: Settings, say: Say) -> None:
         Misconfigured: no broker can run here, or a setting is wrong.
     """
     is_private = not settings.amqp_url.get_secret_value()
-    async with prepared(settings, say) as placed:
+    async with prepared(settings, say) as placed, AsyncExitStack() as held:
         entrance = placed.entrance_listen or "127.0.0.1:8485"
         site = with_sftp(placed.model_copy(update={"entrance_listen": entrance}), is_private=is_private)
-        site = with_portal(site, is_private=is_private)
+        site = with_portal(site, is_private=is_private, held=held)
         programme = factory.programme_of(site)
         key = programme.vault.sealing_key
         public_key = (key.key_id, base64.b64encode(key.public_key).decode())
@@ -132,7 +132,7 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
         greeting.cancel()
 
 
-def with_portal(settings: Settings, *, is_private: bool) -> Settings:
+def with_portal(settings: Settings, *, is_private: bool, held: AsyncExitStack | None = None) -> Settings:
     """Return the settings with free addresses, and with the portal that this site runs.
 
     A private site runs one unless it names another. While only this machine can reach it, it needs no second factor.
@@ -140,7 +140,7 @@ def with_portal(settings: Settings, *, is_private: bool) -> Settings:
     given = settings.model_fields_set
     if is_private and given.isdisjoint({"portal_listen", "portal_url"}):
         settings = settings.model_copy(update={"portal_listen": "127.0.0.1:8480"})
-    site = with_free_addresses(settings)
+    site = with_free_addresses(settings, held)
     if "portal_url" in given:  # It names the port, so no other one helps.
         site = site.model_copy(update={"portal_listen": settings.portal_listen})
     elif site.portal_listen:
@@ -171,23 +171,18 @@ async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
     return with_keys_of_store(settings, local)
 
 
-def with_free_addresses(settings: Settings) -> Settings:
-    """Return the settings with other ports for the web pages if theirs are taken, so that two sites can run here."""
+def with_free_addresses(settings: Settings, held: AsyncExitStack | None = None) -> Settings:
+    """Return the settings with other ports for the web pages if theirs are taken, so that two sites can run here.
+
+    The stack ``held`` keeps the ports for this process. Otherwise a site that starts at the same time may choose them, too.
+    """
     free = {}
-    for name in ("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen"):
-        address: str = getattr(settings, name)
-        host, _, port = address.rpartition(":")
-        if address and _free_port(host, int(port)) is None and (other := _free_port(host, 0)):
-            free[name] = f"{host}:{other}"
+    with ExitStack() as briefly:
+        for name in ("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen"):
+            address: str = getattr(settings, name)
+            if address and (kept := (held or briefly).enter_context(reserved(address))) != address:
+                free[name] = kept
     return settings.model_copy(update=free)
-
-
-def _free_port(host: str, port: int) -> int | None:
-    """Return the port if it is free, or for 0 any free one. A taken port is no reason for a warning here."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    with suppress(OSError), socket.create_server((host.strip("[]"), port), family=family) as probe:
-        return int(probe.getsockname()[1])
-    return None
 
 
 @asynccontextmanager

@@ -7,7 +7,7 @@ import logging
 import resource
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import structlog
@@ -23,6 +23,7 @@ _GRACE_SECONDS = 2
 _SILENT_SECONDS = 15.0
 _CONNECTIONS_MAX = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
 """For each address. The others of the file descriptors are for the database and RabbitMQ, so that messages are still handled."""
+_reserved: dict[str, socket.socket] = {}
 
 
 class _Server(uvicorn.Server):
@@ -64,15 +65,40 @@ def _log_without_values(record: logging.LogRecord) -> bool:
 logging.getLogger("uvicorn.error").addFilter(_log_without_values)
 
 
+def _listening(address: str) -> socket.socket:
+    host, _, port = address.rpartition(":")
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    return socket.create_server((host.strip("[]"), int(port)), family=family)
+
+
+@contextmanager
+def reserved(address: str) -> Iterator[str]:
+    """Keep other processes from an address until ``bound`` takes it or the block ends. Yield the address that is kept.
+
+    If the port is taken, that is another port of the same host. If the host is not ours, nothing is kept, and ``bound`` says so.
+    """
+    host, listening = address.rpartition(":")[0], None
+    for wanted in (address, f"{host}:0"):
+        with suppress(OSError):
+            listening = listening or _listening(wanted)
+    if listening is None:
+        yield address
+        return
+    address = f"{host}:{listening.getsockname()[1]}"
+    _reserved[address] = listening
+    try:
+        yield address
+    finally:
+        if _reserved.pop(address, None) is not None:
+            listening.close()
+
+
 def bound(address: str, what: str) -> socket.socket | None:
     """Return a socket for ``host:port``. Return None if the address is empty or taken, because messages matter more."""
     if not address:
         return None
-    host, _, port = address.rpartition(":")
-    host = host.strip("[]")
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        return socket.create_server((host, int(port)), family=family)
+        return _reserved.pop(address, None) or _listening(address)
     except OSError as error:
         log.warning(
             "address_not_opened", role=what, error=type(error).__name__, reason=f"{address} is taken or not ours"

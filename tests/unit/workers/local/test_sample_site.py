@@ -1,5 +1,8 @@
 """`pmp up` runs a portal and makes up users only where that cannot harm."""
 
+import socket
+from contextlib import AsyncExitStack
+
 import pytest
 
 from tests.helpers.databases import sqlite_store
@@ -8,6 +11,7 @@ from workers.local.sample_account import add_test_account
 from workers.local.sample_site import is_new
 from workers.local.up import with_portal
 from workers.settings import load_settings
+from workers.web.serve import bound
 
 
 @pytest.mark.parametrize("past", ["nothing", "records", "an earlier run"])
@@ -36,3 +40,15 @@ def test_a_private_site_runs_a_portal_unless_it_names_another(given, is_private,
     assert site.portal_url == given.get(
         "portal_url", f"http://{site.portal_listen}" if runs else "https://pmp.example.org"
     )
+
+
+async def test_two_sites_that_have_not_opened_their_ports_yet_choose_different_ones():
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        wanted = f"127.0.0.1:{probe.getsockname()[1]}"
+    settings = load_settings(console_listen="", health_listen="", portal_listen=wanted)
+    async with AsyncExitStack() as held:
+        first, second = (with_portal(settings, is_private=True, held=held).portal_listen for _ in range(2))
+        assert first == wanted != second
+        with bound(second, "portal") as listening:
+            assert second == f"127.0.0.1:{listening.getsockname()[1]}"
+    assert with_portal(settings, is_private=True).portal_listen == wanted, "a port that was never opened is free again"
