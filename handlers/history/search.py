@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import date, datetime
 from typing import Final
 
 from handlers.dispensing.patients_by_sound import sound_number
@@ -34,12 +34,13 @@ from handlers.reviews.namesakes import (
     is_other_middle_name,
     middle_words,
 )
-from handlers.reviews.persons import Known, entries_of, known_under
+from handlers.reviews.persons import Known, entries_of, known_with
 from handlers.reviews.projection import identity_in, identity_of
+from handlers.reviews.unread_records import Unread
 from messages.history import Animal, Criteria
 from messages.history_report import ListedPerson
 from store.contract import Row, Transaction
-from store.history import clues, fills, identities
+from store.history import clues, identities
 from store.history.identities import Identity
 from store.reviews import patients, proposals
 
@@ -83,19 +84,25 @@ class Search:
     tx: Transaction
     known: dict[str, Known] = field(default_factory=dict)
     """The patients whose records were read, by id."""
-    is_complete: bool = True
-    """Whether all records were covered so far. If not, the patient may be missing from what was found."""
     _keys: set[str] = field(default_factory=set)
-    _unread: dict[str, Sequence[Row]] = field(default_factory=dict)
-    _complete_days: set[str] = field(default_factory=set)
-    """The birth dates whose newest records were all read."""
-    _complete_keys: set[str] = field(default_factory=set)
-    """The keys that were read after the newest records of their birth date."""
+    _unread: Unread = field(init=False)
     _forms: dict[tuple[str, bool], set[Identity]] = field(default_factory=dict)
     _alike: dict[str, set[Identity]] = field(default_factory=dict)
     """The written forms in the newest records, by the sound of their names."""
-    _born_on: dict[str, str] = field(default_factory=dict)
-    """The birth date of each key among the candidates."""
+
+    def __post_init__(self) -> None:
+        """Begin without any unread record."""
+        self._unread = Unread(self.tx)
+
+    @property
+    def complete_to(self) -> datetime | None:
+        """Return None if all records were covered so far. Otherwise, those that came after this moment may be missing."""
+        return self._unread.complete_to
+
+    @property
+    def is_complete(self) -> bool:
+        """Return whether all records were covered so far. If not, the patient may be missing from what was found."""
+        return self.complete_to is None
 
     async def under_names(self, names: Sequence[Criteria], animal: Animal | None) -> list[Match]:
         """Return the persons or animals that fit any of these names, each with its best match."""
@@ -149,7 +156,7 @@ class Search:
 
     async def beside(self, people: Collection[str], born_on: Iterable[str] = ()) -> list[Match]:
         """Return who may be one of these patients under another id, judged by their own records (rule 85)."""
-        await self._read_unread(born_on)
+        await self._unread.read(born_on)
         await self._read(one[:KEY_DIGITS] for one in people)
         own = entries_of(people, [*self.known.values()])
         forms, records, marks = _forms_of(own), {one.record for one in own}, _marks(own)
@@ -176,11 +183,10 @@ class Search:
         return [match for *_, match in sorted(found, key=lambda one: one[:2], reverse=True)]
 
     def all_records_of(self, people: Sequence[str]) -> Sequence[Row] | None:
-        """Return all records of one patient with one key, if this search has read them. A report need not read them again."""
-        if len(people) != 1 or people[0] not in self._complete_keys or people[0] not in self.known:
+        """Return all records of these patients, if this search has read them. A report need not read them again."""
+        if not self.is_complete or any(one not in self.known for one in people):
             return None
-        entries = self.known[people[0]].entries
-        return [one.row for one in entries] if all(one.key == people[0] for one in entries) else None
+        return [*{one.record: one.row for one in entries_of(people, [*self.known.values()])}.values()]
 
     def is_one_person(self, found: Sequence[Match]) -> bool:
         """Tell whether two exact matches differ only in that the records of one lack the sex.
@@ -201,53 +207,29 @@ class Search:
         self, last_name: str, first_name: str, born_on: str, zip_code: str = "", *, animals: bool = False
     ) -> set[Identity]:
         """Return the written forms with this birth date or this sound, also those in the newest records."""
-        await self._read_unread([born_on])  # first, because the projection may move on
+        await self._unread.read([born_on])  # first, because the projection may move on
         alike = await self._unread_alike(last_name, first_name)
         found = await identities.candidates(
             self.tx, born_on=born_on, sounds=sounds_of(last_name, first_name), zip_code=zip_code, is_animal=animals
         )
-        new = [*map(identity_in, self._unread[born_on])]
+        new = [*map(identity_in, self._unread.of_day(born_on))]
         new += [one for one in alike if identities.is_near(one, born_on=born_on, zip_code=zip_code)]
         forms = self._forms[born_on, animals] = {*found, *(one for one in new if one.is_animal == animals)}
-        self._born_on |= {one.patient_key: one.born_on for one in forms}
+        self._unread.note({one.patient_key: one.born_on for one in forms})
         return forms
 
     async def _unread_alike(self, last_name: str, first_name: str) -> set[Identity]:
         """Return the written forms in the newest records whose names sound like these."""
         sounds = sounds_of(last_name, first_name)
         if sounds not in self._alike:
-            written = await fills.unread_patients(self.tx, sound_number(last_name, first_name))
-            self.is_complete &= written is not None
-            self._alike[sounds] = {
-                identity_of(Person._make(one)) for one in written or () if sounds_of(*one[:2]) == sounds
-            }
+            written = await self._unread.of_sound(sound_number(last_name, first_name))
+            self._alike[sounds] = {identity_of(Person._make(one)) for one in written if sounds_of(*one[:2]) == sounds}
         return self._alike[sounds]
-
-    async def _read_unread(self, days: Iterable[str]) -> None:
-        for day in sorted(set(days) - self._unread.keys()):
-            found = await fills.unread(self.tx, [day], from_on=date.min, to_on=date.max)
-            self._unread[day] = found.rows
-            self.is_complete &= found.complete_to is None
-            if found.complete_to is None:
-                self._complete_days.add(day)
 
     async def _read(self, keys: Iterable[str]) -> None:
         if new := [key for key in dict.fromkeys(keys) if key not in self._keys][:_KEYS_MAX]:
             self._keys.update(new)
-            for one in await self._known_under(new):
-                self.known[one.patient_id] = one
-                if one.entries[0].row["patient_born_on"] in self._complete_days:
-                    self._complete_keys.add(one.entries[0].key)
-
-    async def _known_under(self, keys: Collection[str]) -> list[Known]:
-        """Return the patients under these keys, with the newest records of all their birth dates."""
-        days = {self._born_on[key] for key in keys if key in self._born_on}
-        while True:
-            await self._read_unread(days)
-            found = await known_under(self.tx, keys, [row for rows in self._unread.values() for row in rows])
-            days = {entry.row["patient_born_on"] for one in found for entry in one.entries} - self._unread.keys()
-            if not days:
-                return found
+            self.known |= {one.patient_id: one for one in await known_with(self._unread, new)}
 
     async def _read_other_birth_dates(self, own: Sequence[Entry]) -> None:
         """Add those who differ only in the birth date. Others of that name are dropped again: a parent would be named too."""
@@ -256,9 +238,9 @@ class Search:
             unread.update(
                 one for one in await self._unread_alike(form.last_name, form.first_name) if has_same_name(one, form)
             )
-        self._born_on |= {one.patient_key: one.born_on for one in unread}
+        self._unread.note({one.patient_key: one.born_on for one in unread})
         keys = [key for key in await keys_to_compare(self.tx, own, unread) if key not in self._keys][:_KEYS_MAX]
-        read = await self._known_under(keys)
+        read = await known_with(self._unread, keys)
         self.known = {one.patient_id: one for one in read if differ_in_birth_date(own, one.entries)} | self.known
 
     async def _read_related(self, forms: Collection[Identity], marks: set[str], *, animals: bool) -> None:
@@ -272,7 +254,7 @@ class Search:
             scored += [(False, points(wanted, other), other) for other in others if may_be_related(wanted, other)]
         own_clues = {mark for mark in marks if " " not in mark}
         holders = [one.holder for one in await clues.holders(self.tx, own_clues)] if own_clues else []
-        new = differing(entries_in(row for rows in self._unread.values() for row in rows)) if own_clues else ()
+        new = differing(entries_in(self._unread.rows)) if own_clues else ()
         holders += [one.key for one in new if own_clues & clues_of(one)]
         await self._read([*holders, *(one.patient_key for *_, one in _best(scored))])
 

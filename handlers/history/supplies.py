@@ -11,10 +11,11 @@ from handlers.dispensing.originals import Original, read_original
 from handlers.outcomes import Refuse
 from handlers.policy import Policy
 from handlers.reviews.persons import owned_by
-from handlers.reviews.projection import record_in
+from handlers.reviews.projection import identity_in, record_in
 from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus
+from handlers.reviews.unread_records import Unread
 from store.contract import Row, Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug, Knowledge
@@ -102,16 +103,18 @@ async def _read(
     tx: Transaction, people: Collection[str], born_on: Collection[str], from_on: date, to_on: date
 ) -> tuple[Sequence[Read], datetime | None] | None:
     """Return the records, newest first, and until when they are complete; None if there are too many."""
-    owned = await owned_by(tx, people, born_on)
-    keys = owned.keys
-    unread = await fills.unread(tx, born_on, from_on=from_on, to_on=to_on)
-    known = await fills.of_keys(tx, keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
+    unread = Unread(tx)
+    await unread.read(born_on)
+    owned = await owned_by(tx, people, unread=unread)
+    known = await fills.of_keys(tx, owned.keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
     if len(known) > _ROWS_MAX:
         return None
-    of_each_key = known if known and len(keys) == 1 else await fills.newest(tx, keys)  # a merged key may be dormant
-    if others := {row["patient_born_on"] for row in of_each_key}.difference(born_on):
-        return await _read(tx, people, others.union(born_on), from_on, to_on)
-    records = [(record_in(row), row) for row in (*known, *unread.rows)]
+    if owned.records is None:  # otherwise the unread records of all keys are read already
+        dated = known if known and len(owned.keys) == 1 else await fills.newest(tx, owned.keys)
+        unread.note({identity_in(row).patient_key: row["patient_born_on"] for row in (*dated, *unread.rows)})
+        await unread.read_keys(owned.keys)
+    new = (row for row in unread.rows if from_on.isoformat() <= row["filled_on"] <= to_on.isoformat())
+    records = [(record_in(row), row) for row in (*known, *new)]
     found = {record.key: (record, row) for record, row in records if owned.has(record)}
     return _newest_first(found.values()), unread.complete_to
 

@@ -7,13 +7,14 @@ apart here. So is each animal.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence, Set
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
-from datetime import date
+from typing import NamedTuple
 
 from handlers.patient_keys import KEY_DIGITS
 from handlers.reviews.namesakes import Entry, Traits, by_animal, differing, entries_in, evidence_of_namesakes, namesakes
 from handlers.reviews.patient_identity import PatientLookup, concerned_by
+from handlers.reviews.unread_records import Unread
 from store.contract import Row, Transaction
 from store.history import fills
 from store.reviews import patients, proposals
@@ -42,15 +43,39 @@ class Known:
 
 async def known_under(tx: Transaction, keys: Collection[str], unread: Sequence[Row] = ()) -> list[Known]:
     """Return the patients who have records under these keys. ``unread`` has records that the projection has not read yet."""
+    return (await _read(tx, keys, unread)).known
+
+
+async def known_with(unread: Unread, keys: Collection[str]) -> list[Known]:
+    """Return the patients under these keys, with the unread records of all keys that were merged with them."""
+    await unread.read_noted(keys)
+    while True:
+        found = await _read(unread.tx, keys, unread.rows)
+        unread.note(found.born_on)
+        if not await unread.read_keys(found.keys):
+            return found.known
+
+
+class _Read(NamedTuple):
+    """Some patients, all their keys, and the birth date of each key that has records."""
+
+    known: list[Known]
+    keys: Set[str]
+    born_on: Mapping[str, str]
+
+
+async def _read(tx: Transaction, keys: Collection[str], unread: Sequence[Row]) -> _Read:
     shared = await patients.merged_or_told_apart(tx, keys) if keys else set()
     whose = await concerned_by(tx, shared, unread) if shared else PatientLookup.each_alone(())
     decided = whose.keys
     wanted = {*keys, *decided}
     by_patient: dict[str, list[Entry]] = defaultdict(list)
-    for one in entries_in((*await fills.all_of_keys(tx, wanted), *unread)) if wanted else ():
+    entries = entries_in((*await fills.all_of_keys(tx, wanted), *unread)) if wanted else ()
+    for one in entries:
         if one.key in wanted and (owner := whose.owner_of_entry(one) if one.key in decided else one.key):
             by_patient[owner].append(one)
-    return [one for owner, entries in by_patient.items() for one in await _separated(tx, owner, entries, whose)]
+    known = [one for owner, some in by_patient.items() for one in await _separated(tx, owner, some, whose)]
+    return _Read(known, wanted, {one.key: one.row["patient_born_on"] for one in entries})
 
 
 async def _separated(tx: Transaction, decided_id: str, entries: Sequence[Entry], whose: PatientLookup) -> list[Known]:
@@ -96,13 +121,20 @@ class Owned:
         return record.patient_key in self.keys if self.records is None else record.key in self.records
 
 
-async def owned_by(tx: Transaction, people: Collection[str], born_on: Collection[str] = ()) -> Owned:
-    """Return the records of these patient ids. Those that arrived a moment ago are searched by the dates in ``born_on``."""
+async def owned_by(
+    tx: Transaction, people: Collection[str], born_on: Collection[str] = (), *, unread: Unread | None = None
+) -> Owned:
+    """Return the records of these patient ids.
+
+    Those that arrived a moment ago count if you pass one of their birth dates, or the request's ``unread`` records.
+    """
     keys = {one[:KEY_DIGITS] for one in people}
     if keys.issuperset(people) and not await patients.merged_or_told_apart(tx, keys):  # as for most people
         return Owned(keys, keys)
-    unread = (await fills.unread(tx, born_on, from_on=date.min, to_on=date.max)).rows if born_on else ()
-    entries = entries_of(people, await known_under(tx, keys, unread))
+    if born_on:
+        unread = unread or Unread(tx)
+        await unread.read(born_on)
+    entries = entries_of(people, await (known_with(unread, keys) if unread else known_under(tx, keys)))
     ids = {*people, *(name for one in differing(entries) for name in one.ids)}
     return Owned({one.key for one in entries}, ids, {one.record for one in entries})
 

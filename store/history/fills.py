@@ -79,7 +79,7 @@ async def of_dispenser(tx: Transaction, dispenser: str, *, from_on: date, to_on:
 
 async def is_complete(tx: Transaction) -> bool:
     """Return whether a search covers all records. It does not during a rebuild, or if the projection is very far behind."""
-    return (await _searched(tx)).missing is None
+    return (await searched(tx)).missing is None
 
 
 async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date) -> Found:
@@ -89,48 +89,74 @@ async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to
 
     Call this before you read the tables of the projection. On PostgreSQL it may move on meanwhile, and both would lack a record.
     """
-    period, rows = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}, list[Row]()
+    rows: list[Row] = []
     if born_on:
-        searched = await _searched(tx)
-        where, missing = {"seqs": json.dumps(searched.seqs), "spans": json.dumps(searched.spans)}, searched.missing
-        for day in sorted(set(born_on)) if searched.spans else ():
-            rows += await tx.rows("unread.born_on", born_on=day, **where, **period)
+        among = await searched(tx)
+        missing = among.missing
+        for day in sorted(set(born_on)):
+            rows += await of_birth_date(tx, among, day, from_on=from_on, to_on=to_on)
     else:
         passed, upto, missing = await _first_records(tx, await _progress(tx))
-        rows += await tx.rows("fills.unread", after=passed, upto=upto, **period)
-    message = await tx.row("fills.received_at", seq=missing) if missing else None
-    return Found(rows, as_moment(message["received_at"]) if message else None)
+        rows += await tx.rows(
+            "fills.unread", after=passed, upto=upto, from_on=from_on.isoformat(), to_on=to_on.isoformat()
+        )
+    return Found(rows, await received_at(tx, missing))
 
 
-async def unread_patients(tx: Transaction, sound: int) -> Sequence[Written] | None:
-    """Return patients in the records that the projection has not read yet: all whose names have this sound, and maybe others.
-
-    Return None if a search cannot cover them all. Call this before you read the tables of the projection, like ``unread``.
-    """
-    searched = await _searched(tx)
-    if searched.missing is not None:
-        return None
-    found = await unread_persons.of_sound(tx, searched.seqs, sound) if searched.seqs else []
-    rows = await tx.rows("unread.persons", spans=json.dumps(searched.spans)) if searched.spans else ()
-    return [*found, *map(tuple, rows)]
+async def received_at(tx: Transaction, seq: int | None) -> datetime | None:
+    """Return when a message was received, if one is given."""
+    message = await tx.row("fills.received_at", seq=seq) if seq else None
+    return as_moment(message["received_at"]) if message else None
 
 
 @dataclass(frozen=True, slots=True)
-class _Searched:
-    """The unread messages that a search covers, and the first one that it leaves out.
+class Searched:
+    """The unread messages that a search covers, the first one that it leaves out, and the ``first`` of them all.
 
     The patients of ``seqs`` are in ``unread_persons``. All other messages lie in ``spans``, each with its first and last number.
+    There is no span if nothing is unread.
     """
 
     seqs: Sequence[int] = ()
     spans: Sequence[tuple[int, int]] = ()
     missing: int | None = None
+    first: int | None = None
 
 
-async def _searched(tx: Transaction, *, looks: int = 3) -> _Searched:
+async def of_birth_date(tx: Transaction, among: Searched, born_on: str, *, from_on: date, to_on: date) -> Sequence[Row]:
+    """Return the active records of a birth date in these messages."""
+    if not among.spans:
+        return ()
+    where = {"seqs": json.dumps(among.seqs), "spans": json.dumps(among.spans)}
+    return await tx.rows(
+        "unread.born_on", born_on=born_on, **where, from_on=from_on.isoformat(), to_on=to_on.isoformat()
+    )
+
+
+async def patients_of_sound(tx: Transaction, among: Searched, sound: int) -> Sequence[Written]:
+    """Return patients in these messages: all whose names have this sound, and maybe others.
+
+    Call this before you read the written forms that the projection has stored, because it deletes a file's patients afterwards.
+    """
+    found = await unread_persons.of_sound(tx, among.seqs, sound) if among.seqs else []
+    rows = await tx.rows("unread.persons", spans=json.dumps(among.spans)) if among.spans else ()
+    return [*found, *map(tuple, rows)]
+
+
+async def all_patients(tx: Transaction, among: Searched) -> set[Written] | None:
+    """Return all patients in these messages, or None if they have more than ``UNREAD_MAX`` records."""
+    spans = json.dumps([*among.spans, *((seq, seq) for seq in among.seqs)])
+    if await tx.row("unread.beyond", spans=spans, most=UNREAD_MAX):
+        return None
+    return {tuple(row) for row in await tx.rows("unread.persons", spans=spans)}
+
+
+async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
+    """Return which messages are unread. That stays enough for a whole request, even if the projection moves on."""
     progress = await _progress(tx)
     if progress["late_seq"] is None and progress["unread_seq"] is None:
-        return _Searched(missing=progress["unkeyed_seq"])
+        return Searched(missing=progress["unkeyed_seq"])
+    first = min(filter(None, (progress["unkeyed_seq"], progress["late_seq"], progress["unread_seq"])))
     seqs = await unread_persons.messages(tx, most=SEARCHED_MAX + 1)
     late = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()
     # The last span has no end, because on PostgreSQL a revision may give a record a newer message meanwhile.
@@ -139,15 +165,15 @@ async def _searched(tx: Transaction, *, looks: int = 3) -> _Searched:
     spans += [(before + 1, after - 1) for before, after in pairwise(ends) if after - before > 1]
     spans = await _with_gaps_apart(tx, spans, progress)
     if len(seqs) <= SEARCHED_MAX and not await tx.row("unread.beyond", spans=json.dumps(spans), most=SEARCHED_MAX):
-        return _Searched(seqs, spans, progress["unkeyed_seq"])
+        return Searched(seqs, spans, progress["unkeyed_seq"], first)
     # On PostgreSQL a file may have been stored or read between these statements. Its records then counted as single ones.
     if looks > 1 and (
         (await _progress(tx))["passed_seq"] != progress["passed_seq"]
         or await unread_persons.messages(tx, most=SEARCHED_MAX + 1) != seqs
     ):
-        return await _searched(tx, looks=looks - 1)
+        return await searched(tx, looks=looks - 1)
     passed, upto, missing = await _first_records(tx, progress)
-    return _Searched((), [(passed + 1, upto)], missing)
+    return Searched((), [(passed + 1, upto)], missing, first)
 
 
 async def _with_gaps_apart(tx: Transaction, spans: Sequence[tuple[int, int]], progress: Row) -> list[tuple[int, int]]:

@@ -96,7 +96,7 @@ async def test_a_gap_in_the_inbox_has_its_own_span_which_counts_once_its_message
     [_, (open_seq,), _] = await rows(office.store, "SELECT seq FROM dispensations ORDER BY seq")
     await change(office.store, f"CREATE TABLE hidden AS SELECT * FROM inbox WHERE seq = {open_seq}")
     await change(office.store, f"DELETE FROM inbox WHERE seq = {open_seq}")
-    spans = (await office.store.read(fills._searched)).spans
+    spans = (await office.store.read(fills.searched)).spans
     assert (open_seq, open_seq) in spans
 
     async def found(tx):
