@@ -363,6 +363,8 @@ class HistoryAnswer(Shown):
     report: HistoryReport | None = None
     criteria: Criteria | None = None
     """With ``no-data``: what was searched for (rule 87)."""
+    complete_to: Moment | None = None
+    """Without a report: if it is set, records that were received from this moment on may be missing (rule 90)."""
     animal: Animal | None = None
     """The animal that was searched for in vain, or whose report this is. A report without fills does not say so itself."""
     requests: tuple[ListedRequest, ...] | None = None

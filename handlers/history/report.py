@@ -28,7 +28,7 @@ from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, 
 from store.contract import Row, Transaction
 from store.operations import unprocessed
 
-__all__ = ["NOTICES", "PAYMENTS", "Registrant", "ReportRequest", "build_report", "list_fills"]
+__all__ = ["NOTICES", "PAYMENTS", "Registrant", "ReportRequest", "build_report", "list_fills", "with_backlog"]
 
 Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
 
@@ -102,7 +102,7 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     assessed = [assess(rule, supplies, span, limits, is_whole=not missing) for rule in rules if is_clinical]
     found = _listed(read, span, assessed)
     found.sort(key=lambda one: one.supply.ends_on < today)  # what the patient still has comes first, then the newest
-    report = await list_fills(tx, request, found, policy, now=now, complete_to=read.complete_to)
+    report = await _report_of(tx, request, found, policy, now=now, complete_to=read.complete_to)
     newest = max(found, key=lambda one: one.record.filled_on, default=None)
     similar = request.similar if is_clinical else None
     shown: dict[str, object] = {
@@ -150,7 +150,12 @@ async def _dispensed(tx: Transaction, request: ReportRequest, policy: Policy, to
         barred = await treatment_programmes(tx, found)
         found = [one for one in found if one.record.dispenser not in barred]
     earlier = read.earlier and shown_to(read.earlier, is_administrator=is_administrator)
-    return Dispensings(found, read.complete_to, earlier)
+    return Dispensings(found, await with_backlog(tx, read.complete_to), earlier)
+
+
+async def with_backlog(tx: Transaction, complete_to: datetime | None) -> datetime | None:
+    """Return from when on records may be missing, or None. A file in the backlog may have further fills."""
+    return min(filter(None, (complete_to, await unprocessed.oldest_at(tx))), default=None)
 
 
 def _listed(read: Dispensings, span: Span, assessed: Sequence[Assessed]) -> list[Dispensed]:
@@ -169,6 +174,18 @@ async def list_fills(
     complete_to: datetime | None = None,
 ) -> HistoryReport:
     """Return a report of these fills in this order, whoever the patients are."""
+    return await _report_of(tx, request, found, policy, now=now, complete_to=await with_backlog(tx, complete_to))
+
+
+async def _report_of(
+    tx: Transaction,
+    request: ReportRequest,
+    found: Sequence[Dispensed],
+    policy: Policy,
+    *,
+    now: datetime,
+    complete_to: datetime | None,
+) -> HistoryReport:
     is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
     identities = identities_of(sorted(found, key=lambda one: one.record.filled_on, reverse=True))
     today = policy.local_date(now)
@@ -180,14 +197,12 @@ async def list_fills(
         fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
         for no, one in enumerate(found, start=1)
     )
-    if (received_at := await unprocessed.oldest_at(tx)) is not None:  # A file in the backlog may have further fills.
-        complete_to = min(received_at, complete_to or now)
     doubts = cautions.about_fills(fills, is_pending=complete_to is not None) + cautions.about_animals(found)
     doubts += cautions.about_switch(policy.first_day, today)
     return HistoryReport(
         report_id=request.report_id,
         made_at=now.astimezone(policy.zone),
-        complete_to=(complete_to or now).astimezone(policy.zone),
+        complete_to=min(complete_to or now, now).astimezone(policy.zone),
         criteria=request.criteria,
         period=request.period,
         made_for=request.made_for,

@@ -12,6 +12,7 @@ from handlers.context import HandlerContext
 from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.permission import Asker, check_may_ask, check_may_copy, reader_of
 from handlers.history.release import count_review, keys_without_fills, release, release_again
+from handlers.history.report import with_backlog
 from handlers.history.search import LISTED_MAX, Match, Search
 from handlers.names import all_words
 from handlers.outcomes import Done, Refuse
@@ -22,7 +23,6 @@ from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPers
 from messages.history_report import AnswerOutcome, ListedPerson
 from store.history import requests
 from store.history.requests import Request
-from store.operations import unprocessed
 from store.reviews import patients, proposals
 
 _ADVICE: Final = {
@@ -31,7 +31,8 @@ _ADVICE: Final = {
     "error": "Many new records are being read, and this person may be among them. Ask again in a few minutes.",
     "choose": "Choose the persons whom you mean. You may choose several.",
     "no-animal": "No fills were found for this animal. Only animals were searched. Try the owner's names and birth date.",
-    "pending": "Choose the persons whom you mean. New records are still being read, so somebody may be missing from the list.",
+    "pending": "Choose the persons whom you mean. New records are still being read, so somebody may be missing from the list. "
+    "Ask again in a few minutes if nobody fits.",
     "many": "These are the ten most similar persons. Add a ZIP code to find the right one.",
 }
 _SEE_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
@@ -96,13 +97,14 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
     if not listed and not search.is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
     await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
-    may_lack_some = not search.is_complete or await unprocessed.oldest_at(context.tx) is not None
+    complete_to = await with_backlog(context.tx, search.complete_to)
+    told: dict[str, Any] = {"complete_to": complete_to.astimezone(context.policy.zone)} if complete_to else {}
     if outcome == "no-data":
         await count_review(context, asker, keys_without_fills(criteria) if animal is None else ())
-        text = _ADVICE["none-yet" if may_lack_some else "no-data" if animal is None else "no-animal"]
-        return await answer(context, request.request_id, outcome, text=text, criteria=criteria, animal=animal)
-    text = _ADVICE["pending" if listed and may_lack_some else "many" if len(found) > LISTED_MAX else outcome]
-    return await answer(context, request.request_id, outcome, text=text, persons=tuple(listed.values()))
+        text = _ADVICE["none-yet" if complete_to else "no-data" if animal is None else "no-animal"]
+        return await answer(context, request.request_id, outcome, text=text, criteria=criteria, animal=animal, **told)
+    text = _ADVICE["pending" if listed and complete_to else "many" if len(found) > LISTED_MAX else outcome]
+    return await answer(context, request.request_id, outcome, text=text, persons=tuple(listed.values()), **told)
 
 
 def _other_names(message: HistoryRequested, asker: Asker) -> str:

@@ -11,6 +11,7 @@ from messages.dispenser import DispenserRegistered
 from messages.history import HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseOpened
 from messages.session import SessionLinkOpened, SessionLinkRequested, session_hash
+from tests.conformance.history.test_waiting_files import let_a_file_wait
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, know_drugs
 from tests.portal.in_process import portal_in
 from tests.portal.patients import BORN_ON, asking, fills
@@ -62,6 +63,20 @@ async def test_one_form_gives_the_report_and_only_the_page_names_the_patient(por
     assert (await browser.send(click)).title == "Nobody found"
     await browser.follow("Search again")
     assert browser.value("Last name") == "Nobody"
+
+
+async def test_each_answer_says_that_received_files_wait(portal, doctor):
+    await let_a_file_wait(portal.store)
+    for first_name, title in (
+        ("Maria", "Maria Quillfeather"),
+        ("Mariah", "Which patient is it?"),
+        ("Zed", "Nobody found"),
+    ):
+        browser = await searched(
+            portal, doctor, asking(first_name, "Nobody" if first_name == "Zed" else "Quillfeather")
+        )
+        assert browser.title.startswith(title)
+        assert "Ask again in a few minutes" in browser.text
 
 
 @pytest.mark.parametrize(

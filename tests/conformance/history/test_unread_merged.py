@@ -15,9 +15,8 @@ from tests.conformance.history.test_history_roles import PASSPORT
 from tests.conformance.history.test_proposals import ADMINISTRATOR
 from tests.conformance.history.test_search_in_a_backlog import fill_of, send_file, send_late, send_singly
 from tests.helpers.databases import change
-from tests.helpers.histories import Office
-from tests.helpers.people import PRESCRIBER, open_account
-from tests.helpers.records import NOW, bring, know_drugs
+from tests.helpers.people import open_account
+from tests.helpers.records import NOW, bring
 from workers.history_page.page import report_page
 from workers.web.fhir.answer import as_parameters
 
@@ -26,13 +25,6 @@ MISTYPED = ("ALDER", "ROBIN", "1980-04-03", "06103")
 MARRIED = ("ALDER-BIRCH", "ROBIN", "1980-03-04", "06103")
 UNLIKE = ("BIRCH", "BOBBIE", "1955-11-30", "06511")
 THIRD = ("CEDAR", "ROBERTA", "1992-07-21", "06511")
-
-
-@pytest.fixture
-async def office(store):
-    await know_drugs(store)
-    await open_account(store, "ADA", PRESCRIBER, dea="AS1234563")
-    return Office(store)
 
 
 def key_of(person):
@@ -107,6 +99,21 @@ async def test_revisions_that_move_fills_between_birth_dates_are_followed(office
     await void(office, new)
     await bring(office.store, other | {"status": "revise"})
     assert numbers(await ask(office)) == of(own, other)
+
+
+async def test_no_fill_is_lost_if_the_projection_moves_on_during_the_search(office, monkeypatch):
+    """On PostgreSQL each statement sees the newest commits, so a request asks only once what is unread."""
+    records = await merged(office, ROBIN, UNLIKE)
+    await begin_rebuild(office)
+    answers = [await office.store.read(fills.searched)]
+    await change(office.store, "UPDATE projections SET passed_seq = (SELECT max(seq) FROM inbox)")
+    searched = fills.searched
+
+    async def at_first(tx):
+        return answers.pop() if answers else await searched(tx)
+
+    monkeypatch.setattr(fills, "searched", at_first)
+    assert numbers(await ask(office)) == of(*records)
 
 
 async def test_a_merge_counts_before_the_projection_has_seen_either_person(office):

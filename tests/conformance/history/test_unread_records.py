@@ -9,18 +9,15 @@ import pytest
 
 from handlers.outcomes import Done
 from handlers.patient_keys import Person, patient_key
-from messages.envelope import Envelope
 from messages.patient import PatientMerged
 from store.contract import Transaction
 from store.history import fills
-from store.messaging import backlog
 from store.operations import retention
 from store.reviews import projection_progress
 from tests.conformance.history.test_proposals import ADMINISTRATOR
 from tests.conformance.history.test_search_in_a_backlog import fill_of, send_file
 from tests.helpers.databases import change, rows
 from tests.helpers.records import NOW
-from workers.history_page.page import answer_page
 
 ROBIN, MISTYPED = ("Robin", "Alder", "1980-03-04"), ("Robin", "Alder", "1980-04-03")
 
@@ -34,17 +31,6 @@ async def test_a_report_has_the_new_fill_under_a_merged_birth_date_whose_other_f
     await office.fills(*MISTYPED, patient={"gender": "F"})
 
     assert len((await office.ask("ADA", *ROBIN)).report.fills) == 2
-
-
-async def test_a_search_without_a_result_says_that_received_files_wait(office):
-    assert "not processed yet" not in (await office.ask("ADA", *ROBIN)).text
-    waiting = backlog.Arrival(Envelope("f-1", "dispensation.file_submitted", "chain", b"TH*"), NOW)
-    await office.store.write(lambda tx: backlog.put_all(tx, "pmp.files", [waiting]))
-
-    answer = await office.ask("ADA", *ROBIN)
-
-    assert answer.outcome == "no-data"
-    assert "not processed yet" in answer_page(answer, answer.criteria, "ADA")
 
 
 async def test_a_rebuild_is_not_taken_for_complete_when_the_inbox_has_forgotten_the_messages(office, monkeypatch):

@@ -101,6 +101,9 @@ def as_parameters(answer: HistoryAnswer, source: str, *, lists_persons: bool = F
 
 def _without_history(answer: HistoryAnswer, link: str) -> list[Json]:
     """Say why there is none. Drugs of several persons must not be shown (rule 83)."""
+    pending = [issue("incomplete", answer.text or "")] if answer.complete_to else []
+    if pending and answer.outcome == "no-data":
+        return [_outcome([*pending, issue("remark", _ONE_STATE)])]
     if answer.outcome != "choose":
         text = answer.text or "There is no history."
         return [_outcome([issue(answer.outcome, f"{text} {_ONE_STATE}" if answer.outcome == "no-data" else text)])]
@@ -120,7 +123,7 @@ def _without_history(answer: HistoryAnswer, link: str) -> list[Json]:
         text += " Or let the user open the link, sign in and choose."
     else:
         text += " Or send list-persons to get the possible persons, and let the user choose."
-    outcome = _outcome([issue("choose", f"{text} {_ONE_STATE}")])
+    outcome = _outcome([issue("choose", f"{text} {_ONE_STATE}"), *pending])
     return [{"name": "pdmp-history-link", "valueUrl": link}, outcome] if link else [outcome]
 
 
