@@ -23,6 +23,9 @@ MESSAGE_ID_BYTES_MAX = 255
 BEGINNING_BYTES = 4096
 """The part of a body that is stored if the body is too large to be processed."""
 
+Key = tuple[str, str]
+"""Sender and message id. Together they identify a message."""
+
 
 class Whole(NamedTuple):
     """Store the size and digest of a body as it was sent."""
@@ -63,7 +66,7 @@ class Envelope:
         return len(self.body) if self.whole is None else self.whole.size
 
     @property
-    def key(self) -> tuple[str, str]:
+    def key(self) -> Key:
         """Return what identifies the message: its sender and id."""
         return self.sender, self.message_id
 

@@ -9,11 +9,10 @@ from datetime import datetime
 from typing import Literal, NamedTuple
 
 from messages.envelope import Envelope
+from messages.envelope import Key as Key  # noqa: PLC0414 - released here
 from store.contract import Transaction, as_text
 
 State = Literal["done", "refused", "waiting", "dead", "discarded"]
-Key = tuple[str, str]
-"""Sender and message id. Together they identify a message."""
 
 
 class InboxOutcome(NamedTuple):

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Literal
 
+from messages.envelope import Key
 from store.contract import Transaction, as_text
-from store.messaging.inbox import Key
 
 Noted = Literal["begun", "redelivered", "failed", "waiting"]
 
