@@ -48,7 +48,7 @@ ROWS_MAX: Final = 5000
 FILL_CHARS_MAX: Final = 30_000
 """A compound of 99 ingredients has about 5,000."""
 INVITATIONS_MAX: Final = 10_000
-"""A day's invitations are written in one transaction."""
+"""Without a ``step``, a day's invitations are written in one transaction."""
 
 
 class StartedImport(Result):
@@ -112,6 +112,9 @@ class ImportInvitations(Message):
     sample = '{"per_day": 2000}'
 
     per_day: int = Field(ge=0, le=INVITATIONS_MAX)
+    step: Literal["line_up", "send"] | None = None
+    """Do only a part, so that others wait less for the database. ``line_up`` sends nothing yet. ``send`` invites some more of
+    today's share, by the ``per_day`` of the last line-up: repeat it until ``sent`` is 0."""
 
 
 class Batch(Message):

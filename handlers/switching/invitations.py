@@ -7,9 +7,11 @@ from collections.abc import Sequence
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Outcome
 from handlers.registry import handles
-from messages.import_ import ImportInvitations, PlannedInvitations
+from messages.import_ import INVITATIONS_MAX, ImportInvitations, PlannedInvitations
 from store.switching import invitations
 from store.switching.invitations import Invitee
+
+_SENT_A_STEP = 500
 
 
 @handles(ImportInvitations, bulk=True)
@@ -17,28 +19,32 @@ async def plan_invitations(contexts: Sequence[HandlerContext[ImportInvitations]]
     """Line up all who were never invited, and invite today's share."""
     outcomes: list[Outcome] = []
     for context in contexts:
-        waiting = await invitations.line_up(context.tx, context.message.per_day)
-        sent = await invite_next(context)
+        step = context.message.step
+        if step == "send":
+            waiting = await invitations.count_in_line(context.tx)
+        else:
+            waiting = await invitations.line_up(context.tx, context.message.per_day)
+        sent = 0 if step == "line_up" else await invite_next(context, _SENT_A_STEP if step else INVITATIONS_MAX)
         outcomes.append(Done(PlannedInvitations(sent=sent, waiting=waiting - sent).as_json()))
     return outcomes
 
 
-async def invite_next(context: Context) -> int:
-    """E-mail those next in line until the day's number is reached. Return how many."""
-    share = await todays_share(context)
+async def invite_next(context: Context, most: int = INVITATIONS_MAX) -> int:
+    """E-mail those next in line until the day's number or ``most`` is reached. Return how many."""
+    share = await todays_share(context, most)
     if share is None:
         await invitations.forget_waiting(context.tx)  # They have set a password, or lost their access.
     return sum([await invite(context, one) for one in share or ()])
 
 
-async def todays_share(context: Context) -> Sequence[Invitee] | None:
+async def todays_share(context: Context, most: int = INVITATIONS_MAX) -> Sequence[Invitee] | None:
     """Return those next in line who may still be invited today, or None if nobody waits."""
     first = await invitations.waiting(context.tx, limit=1)
     if not first:
         return None
     while True:
         invited = await invitations.count_on(context.tx, context.today)
-        share = await invitations.waiting(context.tx, limit=max(first[0].per_day - invited, 0))
+        share = await invitations.waiting(context.tx, limit=min(max(first[0].per_day - invited, 0), most))
         if invited == await invitations.count_on(context.tx, context.today):  # or another machine has invited some
             return share
 

@@ -9,6 +9,9 @@ WHERE state = 'active' AND password_expires_on = :never
 ORDER BY no
 ON CONFLICT (account_id) DO UPDATE SET per_day = excluded.per_day WHERE invitations.invited_on = ''
 
+-- name: count_in_line
+SELECT count(*) AS number FROM invitations WHERE invited_on = '' AND per_day > 0
+
 -- name: count_on
 SELECT count(*) AS number FROM invitations WHERE invited_on = :invited_on
 

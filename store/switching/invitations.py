@@ -45,6 +45,13 @@ async def forget_if_needless(tx: Transaction, account_id: str) -> None:
     await tx.run("invitations.forget_if_needless", account_id=account_id)
 
 
+async def count_in_line(tx: Transaction) -> int:
+    """Return how many are in line."""
+    row = await tx.row("invitations.count_in_line")
+    assert row is not None
+    return int(row["number"])
+
+
 async def count_on(tx: Transaction, day: date) -> int:
     """Return how many were invited on a day."""
     row = await tx.row("invitations.count_on", invited_on=day.isoformat())

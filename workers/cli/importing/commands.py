@@ -100,14 +100,25 @@ async def invite(
     started = start_of("invitations", why, settings)
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
         await ask(publisher, started, timeout_seconds)
-        answer = await ask(publisher, ImportInvitations(per_day=per_day), timeout_seconds)
-    plan = PlannedInvitations.model_validate(answer.result)
+        plan = await _invite_in_steps(publisher, per_day, timeout_seconds)
     if json:
         print_json(plan.as_json())
     elif plan.waiting:
         say(f"Invited now: {plan.sent:,}. Waiting: {plan.waiting:,}, of whom {per_day:,} follow each morning.")
     else:
         say(f"Invited now: {plan.sent:,}. No further invitations are planned.")
+
+
+async def _invite_in_steps(publisher: Publisher, per_day: int, timeout_seconds: float) -> PlannedInvitations:
+    """Line the users up, and send today's share part by part. Each message is one short transaction."""
+    await ask(publisher, ImportInvitations(per_day=per_day, step="line_up"), timeout_seconds)
+    sent = 0
+    while True:
+        answer = await ask(publisher, ImportInvitations(per_day=per_day, step="send"), timeout_seconds)
+        part = PlannedInvitations.model_validate(answer.result)
+        if not part.sent:
+            return PlannedInvitations(sent=sent, waiting=part.waiting)
+        sent += part.sent
 
 
 async def _import(
