@@ -96,15 +96,19 @@ async def served_console(
 
 
 def chromium() -> dict[str, Any]:
-    """Return how to start the installed Chromium, or an unpacked one with its own libraries and fonts."""
-    if installed := shutil.which("chromium"):
+    """Return how to start the installed Chromium, or an unpacked one with its own libraries and fonts.
+
+    Its headless shell shows pages in the same way, and needs a third less time.
+    """
+    if installed := shutil.which("chromium-headless-shell") or shutil.which("chromium"):
         return {"executable_path": installed}
-    folder = unpacked("chromium")
+    folder = unpacked("chromium-headless-shell")
     fonts = folder.with_suffix(".fonts")
     system = '<include ignore_missing="yes">/etc/fonts/fonts.conf</include>'
     fonts.write_text(f"<fontconfig>{system}<dir>{folder}/usr/share/fonts</dir></fontconfig>")
     variables = os.environ | {"LD_LIBRARY_PATH": libraries_in(folder), "FONTCONFIG_FILE": str(fonts)}
-    return {"executable_path": folder / "usr/lib/chromium/chromium", "env": variables}  # usr/bin needs an installation
+    program = folder / "usr/lib/chromium/chromium-headless-shell"  # usr/bin needs an installation
+    return {"executable_path": program, "env": variables}
 
 
 @asynccontextmanager

@@ -12,7 +12,7 @@ import pytest
 
 UNPACK = Path(__file__).parents[2] / "deploy/unpack-debian"
 PACKAGES = {
-    "chromium": "chromium",
+    "chromium-headless-shell": "chromium-headless-shell",
     "curl": "curl",
     "java": "default-jdk-headless",
     "node": "nodejs",
