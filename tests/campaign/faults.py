@@ -17,9 +17,9 @@ from tenacity import stop_after_attempt
 
 from tests.campaign.plan import Fault
 from tests.campaign.site import CampaignSite
+from tests.helpers.looking import is_server
 from tests.helpers.mail_sink import Action, HangUp, Say, Stage, Stall
 from tests.helpers.servers import rabbitmqctl
-from tests.helpers.site import is_server
 from workers.local.private import Node
 from workers.runtime.retry import retrying
 

@@ -17,7 +17,7 @@ import asyncpg
 
 from tests.campaign.site import CampaignSite
 from tests.helpers.every_row import Kept, Tables, every_row
-from tests.helpers.site import is_server
+from tests.helpers.looking import is_server
 from tests.simulation.drill.backups import PostgresBackup
 from tests.simulation.drill.tables import compare
 

@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
+from math import inf
 
 from messages.errors import BrokerAway
 from messages.ticket import TicketOpened
@@ -30,15 +31,15 @@ async def publish(amqp_url: str, load: Sequence[TicketOpened]) -> None:
 
 
 @asynccontextmanager
-async def under_load(amqp_url: str, load: list[TicketOpened]) -> AsyncIterator[None]:
+async def under_load(amqp_url: str, load: list[TicketOpened], *, up_to: float = inf) -> AsyncIterator[None]:
     """Publish new tickets while the block runs, and add them to the load. At the end all are confirmed.
 
-    A fixed number of tickets could be handled before the fault happens.
+    A fixed number of tickets could be handled before the fault happens. So ``up_to`` must lie far beyond that moment.
     """
     is_over = False
 
     def ever_new() -> Iterator[TicketOpened]:
-        while not is_over:
+        while not is_over and len(load) < up_to:
             load.append(example_ticket(f"t{len(load):05}"))
             yield load[-1]
 

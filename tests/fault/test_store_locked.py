@@ -11,7 +11,8 @@ from pathlib import Path
 import asyncpg
 
 from tests.fault.load import SMALL_BATCHES, accounted, each_once, publish, settled, tickets
-from tests.helpers.site import Site, is_server, locked, until
+from tests.helpers.looking import is_server
+from tests.helpers.site import Site, locked, until
 
 LOCKED_SECONDS = 10.0
 

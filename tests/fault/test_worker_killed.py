@@ -18,7 +18,7 @@ async def test_a_worker_killed_in_mid_batch_loses_nothing_and_doubles_nothing(si
     for _ in range(3):
         process = await site.start("worker")
         before = settled(site.counted)
-        async with under_load(site.amqp_url, load):
+        async with under_load(site.amqp_url, load, up_to=max(before + 600, len(load) + 100)):
             await until(lambda before=before: settled(site.counted) > before + 100, "the load has begun")  # type: ignore[misc]
             assert await site.stop(process, signal.SIGKILL) == -signal.SIGKILL
     await site.start("worker")

@@ -9,7 +9,8 @@ from collections.abc import Sequence
 from messages.ticket import TicketOpened
 from tests.fault.load import accounted, each_once, publish, settled, tickets
 from tests.fault.wire import proxy_to, through
-from tests.helpers.site import Site, is_server, until
+from tests.helpers.looking import is_server
+from tests.helpers.site import Site, until
 from tests.helpers.tcp_proxy import TcpProxy
 
 PREFETCH = 100

@@ -18,39 +18,42 @@ MEMORY = 450 * MB
 
 _FILE_HEAD = b"TH*4.2B*1*01**20260301*120000*P**~"
 _GZIP = {"content_encoding": "gzip"}
-WORST: list[tuple[str, bytes, str, dict[str, str]]] = [
-    ("ticket.opened", b'{"password":"' + b"a" * 30 * MB, JSON, {}),
-    ("ticket.opened", b"{" + b",".join(b'"%x":1' % number for number in range(100_000)) + b"}", JSON, {}),
-    ("ticket.opened", b'{"subject":[' + b",".join([b"{}"] * 300_000) + b"]}", JSON, {}),
-    ("ticket.opened", b'{"a":' * 200_000, JSON, {}),
-    ("ticket.opened", gzip.compress(b'{"subject":"' + b" " * 100 * MB), JSON, _GZIP),
-    ("ticket.unheard", b"\xff" * 16 * MB, JSON, {}),
-    ("unheard.of", b"[" * 16 * MB, JSON, {}),
-    ("dispensation.records_submitted", b'{"records":[' + b",".join([b"{}"] * 300_000) + b"]}", JSON, {}),
-    ("dispensation.records_submitted", b'{"records":[' + b",".join([b"{}"] * 5_000) + b"]}", JSON, {}),
-    ("dispensation.file_submitted", _FILE_HEAD + b"*" * 14 * MB, ASAP, {}),
-    ("dispensation.file_submitted", gzip.compress(_FILE_HEAD + b"~" * 90 * MB), ASAP, _GZIP),
-]
+
+
+def worst_bodies():
+    return [
+        ("ticket.opened", b'{"password":"' + b"a" * 30 * MB, JSON, {}),
+        ("ticket.opened", b"{" + b",".join(b'"%x":1' % number for number in range(100_000)) + b"}", JSON, {}),
+        ("ticket.opened", b'{"subject":[' + b",".join([b"{}"] * 300_000) + b"]}", JSON, {}),
+        ("ticket.opened", b'{"a":' * 200_000, JSON, {}),
+        ("ticket.opened", gzip.compress(b'{"subject":"' + b" " * 100 * MB), JSON, _GZIP),
+        ("ticket.unheard", b"\xff" * 16 * MB, JSON, {}),
+        ("unheard.of", b"[" * 16 * MB, JSON, {}),
+        ("dispensation.records_submitted", b'{"records":[' + b",".join([b"{}"] * 300_000) + b"]}", JSON, {}),
+        ("dispensation.records_submitted", b'{"records":[' + b",".join([b"{}"] * 5_000) + b"]}", JSON, {}),
+        ("dispensation.file_submitted", _FILE_HEAD + b"*" * 14 * MB, ASAP, {}),
+        ("dispensation.file_submitted", gzip.compress(_FILE_HEAD + b"~" * 90 * MB), ASAP, _GZIP),
+    ]
 
 
 async def test_the_worst_bodies_end_no_worker_and_hold_up_nobody(file_site: Site) -> None:
     """A worker with little memory handles them all. The next ticket gets its answer."""
-    site = file_site
+    site, worst = file_site, worst_bodies()
     worker = await site.launch()
     await until(lambda: site.logged("started") != [], "the process is ready", seconds=100)
     resource.prlimit(worker.pid, resource.RLIMIT_DATA, (MEMORY, MEMORY))
     async with Publisher(site.amqp_url, app_id="portal") as portal:
-        for number, (kind, body, content_type, more) in enumerate(WORST):
+        for number, (kind, body, content_type, more) in enumerate(worst):
             await portal.publish_body(kind, body, content_type=content_type, message_id=f"bad-{number}", **more)
         body, content_type = encode(example_ticket("t-good"))
         answer = await portal.ask_body(
             "ticket.opened", body, content_type=content_type, message_id="good", timeout_seconds=20
         )
     assert answer.status == "accepted"
-    await until(lambda: settled(site.counted) == len(WORST) + 1, "all are settled")
+    await until(lambda: settled(site.counted) == len(worst) + 1, "all are settled")
     assert worker.returncode is None
     assert peak_bytes(worker.pid) < MEMORY
-    bad = {f"bad-{number}": kind for number, (kind, *_) in enumerate(WORST)}
+    bad = {f"bad-{number}": kind for number, (kind, *_) in enumerate(worst)}
     dead = site.counted.rows("SELECT message_id, kind FROM dead_letters")
     reported = site.counted.rows(
         "SELECT message_id, kind FROM inbox JOIN submissions USING (seq)"

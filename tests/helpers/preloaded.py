@@ -11,5 +11,11 @@ import_module("tests.fault.struck")
 for place, _ in import_module("workers.cli.commands").COMMANDS.values():
     import_module(f"workers.cli.{place.partition(':')[0]}")
 import_module("handlers.registry").handlers()
+for engine in ("sqlite", "postgres"):
+    import_module("store.statements").statements(engine)
+import_module("store.operations.effects").lasting_inserts()
+import_module("handlers.sweeps").sweeps()
+import_module("handlers.roles").standard_roles()
+import_module("handlers.policy").Policy().holidays.get("2026-01-01")
 gc.freeze()  # A collection would copy every page of memory.
 gc.enable()

@@ -10,21 +10,16 @@ import asyncio
 import base64
 import json
 import os
-import re
 import signal
 import sqlite3
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
-from itertools import count
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
-
-import asyncpg
 
 from handlers import registry
 from handlers.help_desk import tickets as ticket
@@ -34,6 +29,7 @@ from messages.message import GROUPS
 from messages.ticket import TicketOpened
 from tests.helpers.databases import create_tables
 from tests.helpers.forked import Forked, run_pmp
+from tests.helpers.looking import connections_kept, read_rows
 from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.topology import plan
@@ -72,11 +68,7 @@ class Counted:
 
     def rows(self, query: str, *values: object) -> list[tuple[Any, ...]]:
         """Return all rows of a query. Question marks stand for the values."""
-        if is_server(self.path):
-            with ThreadPoolExecutor(1) as aside:  # the test's own loop is running
-                return aside.submit(asyncio.run, _fetched(str(self.path), query, values)).result(30)
-        with closing(sqlite3.connect(f"file:{self.path}?mode=ro", uri=True, timeout=10)) as connection:
-            return connection.execute(query, values).fetchall()
+        return read_rows(self.path, query, values)
 
     def states(self) -> dict[str, int]:
         """Return the number of messages in each state."""
@@ -95,28 +87,13 @@ class Counted:
         return self.number("SELECT count(*) FROM outbox WHERE channel = 'event' AND name = ?", name)
 
 
-def is_server(store: Path | str) -> bool:
-    """Return whether this is the address of a PostgreSQL database."""
-    return str(store).startswith("postgres")
-
-
-async def _fetched(url: str, query: str, values: Sequence[object]) -> list[tuple[Any, ...]]:
-    numbers = count(1)
-    connection = await asyncpg.connect(url)
-    try:
-        return [
-            tuple(row) for row in await connection.fetch(re.sub(r"\?", lambda _: f"${next(numbers)}", query), *values)
-        ]
-    finally:
-        await connection.close()
-
-
 async def until(condition: Callable[[], bool], what: str, *, seconds: float = 90) -> None:
     """Return when the condition is true. Fail with the text ``what`` after the time limit."""
     deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        await asyncio.sleep(0.05)
+    with connections_kept():
+        while not condition():
+            assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
+            await asyncio.sleep(0.05)
 
 
 @dataclass(slots=True)

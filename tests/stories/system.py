@@ -19,6 +19,7 @@ from handlers.links import with_links_opened
 from messages.codec import Limits
 from store.contract import Store, as_text
 from store.messaging.recipients import RecipientRules
+from tests.helpers.looking import connections_kept
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.site import Site, until
 from tests.stories.mails import ReadMail, opened
@@ -100,9 +101,10 @@ class RunningSystem:
     async def settled(self) -> None:
         """Wait until everything that is due was sent or handled."""
         deadline, now = machine_time.monotonic() + 20, as_text(self.clock())
-        while any(self.site.counted.number(query, now) for query in _LEAVING):
-            assert machine_time.monotonic() < deadline, f"still on its way: {self._on_its_way()}"
-            await asyncio.sleep(0.01)
+        with connections_kept():
+            while any(self.site.counted.number(query, now) for query in _LEAVING):
+                assert machine_time.monotonic() < deadline, f"still on its way: {self._on_its_way()}"
+                await asyncio.sleep(0.01)
 
     def _on_its_way(self) -> Sequence[object]:
         return self.site.counted.rows(

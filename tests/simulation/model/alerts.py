@@ -85,7 +85,8 @@ def _crossed(
     if not lines:
         return found
     day, was_reached = min(one.filled_on for one in lines), False
-    while day <= max(one.filled_on for one in lines) + SAVED_UP:
+    last_day = max(one.filled_on for one in lines) + SAVED_UP
+    while day <= last_day:
         counted = counts([one for one in lines if one.filled_on <= day], day)
         if counted and not was_reached:
             found.append((day, {one.prescriber for one in counted}))
@@ -101,6 +102,8 @@ def _many_doors(known: Sequence[Line], day: date) -> Sequence[Line]:
 
 
 def _both(known: Sequence[Line], day: date) -> Sequence[Line]:
+    if not any(one.ndc in BENZODIAZEPINES for one in known):
+        return ()
     current = _current(known, day)
     opioids = [one for one in current if one.ndc in OPIOIDS]
     others = [one for one in current if one.ndc in BENZODIAZEPINES]
@@ -108,7 +111,7 @@ def _both(known: Sequence[Line], day: date) -> Sequence[Line]:
 
 
 def _much(known: Sequence[Line], day: date) -> Sequence[Line]:
-    opioids = [one for one in _current(known, day) if one.ndc in OPIOIDS]
+    opioids = _current([one for one in known if one.ndc in OPIOIDS], day)
     each = [Fraction(one.quantity) * OPIOIDS[one.ndc] / one.days for one in opioids]
     return opioids if sum(each) >= DAILY_MME else ()
 
