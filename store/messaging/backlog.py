@@ -13,6 +13,8 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Final, NamedTuple
 
+import lz4.block
+
 from messages.codec import unpacked_size
 from messages.envelope import Envelope
 from store.contract import Row, Transaction, as_moment, as_text, moment_or_none
@@ -22,7 +24,7 @@ from store.operations import attempt_log
 
 TURN_BYTES: Final = 1024 * 1024
 """A turn has one message, or as many as fit into so many unpacked bytes."""
-_PART_BYTES = 256 * 1024
+_PART_BYTES = 256 * 1024  # Stored bodies depend on this size: see ``_unpacked``.
 _LEASE_BELIEVED = timedelta(minutes=10)  # A longer lease comes from a clock that was wrong.
 
 
@@ -85,10 +87,21 @@ async def put_all(tx: Transaction, queue: str, arrivals: Iterable[Arrival]) -> N
         )
         if row is not None:
             for part, start in enumerate(range(0, len(envelope.body) or 1, _PART_BYTES)):
-                await tx.run(
-                    "backlog.put_body", no=row["no"], part=part, body=envelope.body[start : start + _PART_BYTES]
-                )
+                body = _packed(envelope.body[start : start + _PART_BYTES])
+                await tx.run("backlog.put_body", no=row["no"], part=part, body=body)
     await tx.run("backlog.shut_out_earlier_releases")
+
+
+def _packed(part: bytes) -> bytes:
+    """Compress a part, unless that saves nothing. Reports shrink to a quarter, in much less time than the disk needs for them."""
+    return min(part, lz4.block.compress(part), key=len)
+
+
+def _unpacked(stored: Row) -> bytes:
+    """Return a part as it was sent. It is compressed if it is shorter than its share of the body."""
+    body: bytes = stored["body"]
+    is_packed = len(body) < min(_PART_BYTES, stored["body_bytes"] - stored["part"] * _PART_BYTES)
+    return lz4.block.decompress(body) if is_packed else body
 
 
 async def heads(tx: Transaction, queue: str) -> list[Head]:
@@ -116,7 +129,7 @@ async def lease(
     span = {"first": rows[0]["no"], "last": rows[-1]["no"], "lease": name}
     await tx.run("backlog.lease", **line, **span, leased_until=as_text(leased_until))
     parts = sorted(await tx.rows("backlog.bodies", **span), key=itemgetter("no", "part"))
-    bodies = {no: b"".join(part["body"] for part in of_one) for no, of_one in groupby(parts, itemgetter("no"))}
+    bodies = {no: b"".join(map(_unpacked, of_one)) for no, of_one in groupby(parts, itemgetter("no"))}
     messages = [_leased(row, bodies[row["no"]]) for row in rows if row["no"] in bodies]
     if not messages:  # The process whose lease had run out has just finished them.
         return None

@@ -48,7 +48,7 @@ UPDATE backlog SET lease = :lease, leased_until = :leased_until, attempts = atte
 WHERE queue = :queue AND sender = :sender AND no >= :first AND no <= :last
 
 -- name: bodies
-SELECT o.no, o.part, o.body FROM backlog b JOIN backlog_bodies o ON o.no = b.no
+SELECT o.no, o.part, o.body, b.body_bytes FROM backlog b JOIN backlog_bodies o ON o.no = b.no
 WHERE b.no >= :first AND b.no <= :last AND b.lease = :lease
 
 -- name: renew sqlite

@@ -107,6 +107,20 @@ async def test_the_sender_who_was_served_longest_ago_is_next(start):
     assert (await worker.store.read(overview.reconcile)).is_clean
 
 
+@pytest.mark.parametrize(
+    ("text_bytes", "noise_bytes"), [(0, 0), (0, 300_000), (2**19, 0), (2**18, 1), (600_000, 300_000)]
+)
+async def test_a_body_rests_compressed_where_that_saves_space(open_store, text_bytes, noise_bytes):
+    store, body = await open_store(), b"*" * text_bytes + random.Random(1).randbytes(noise_bytes)
+    arrival = backlog.Arrival(replace(sent("a1"), body=body), MONDAY_NIGHT)
+    await store.write(lambda tx: backlog.put_all(tx, QUEUE, [arrival]))
+    [(stored,)] = await rows(store, "SELECT sum(length(body)) FROM backlog_bodies")
+    assert stored <= noise_bytes + text_bytes // 10
+    lease = {"now": MONDAY_NIGHT, "leased_until": MONDAY_NIGHT, "most": 1, "day_of": datetime.date}
+    turn = await store.write(lambda tx: backlog.lease(tx, QUEUE, "a", **lease))
+    assert [one.envelope.body for one in turn.messages.values()] == [body]
+
+
 async def test_a_lone_file_is_processed_at_once_unless_its_sender_has_a_backlog(start):
     one, other = await start(), await start()
     await one.receive(*many("a1 a2"))
