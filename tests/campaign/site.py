@@ -21,6 +21,7 @@ from tests.campaign.process import command, main
 from tests.fault.wire import proxy_to, through
 from tests.helpers import site
 from tests.helpers.broker_users import broker_user
+from tests.helpers.looking import is_server
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.tcp_proxy import TcpProxy
 from workers.local.private import Node
@@ -114,7 +115,7 @@ async def running(
         base.more |= {"PMP_PUBLISHERS": json.dumps(table), "PMP_SPEAKS_FOR": json.dumps(dict.fromkeys(table, GROUPS))}
         for _ in range(PROCESSES):
             lines = {"broker": proxy_to(base.amqp_url), "mail": TcpProxy(sink.host, sink.port)}
-            if site.is_server(base.store):
+            if is_server(base.store):
                 server = urlsplit(base.store)
                 lines["store"] = TcpProxy(server.hostname or "", server.port or 5432)
             for line in lines.values():
