@@ -30,9 +30,10 @@ with {find}(lambda line: None) as server:
     print(server.node.facts.get("amqp") or server.node.facts["url"], server.node.pid, flush=True)
     sys.stdin.read()
 """
-BOTH = [
-    ("workers.local.rabbitmq", "private_rabbitmq", answers_amqp),
-    ("tests.helpers.postgres", "postgres_server", answers_postgres),
+ENDS = [  # test_up interrupts the parent of a broker
+    ("workers.local.rabbitmq", "private_rabbitmq", answers_amqp, signal.SIGKILL),
+    ("tests.helpers.postgres", "postgres_server", answers_postgres, signal.SIGKILL),
+    ("tests.helpers.postgres", "postgres_server", answers_postgres, signal.SIGINT),
 ]
 Answers = Callable[[str, int], bool]
 
@@ -63,8 +64,7 @@ async def test_a_private_postgres_keeps_its_data_over_a_stop_and_a_kill(say: pri
             await run_sql(postgres.url, "SELECT id FROM kept")
 
 
-@pytest.mark.parametrize(("module", "find", "answers"), BOTH)
-@pytest.mark.parametrize("signal_number", [signal.SIGKILL, signal.SIGINT])
+@pytest.mark.parametrize(("module", "find", "answers", "signal_number"), ENDS)
 @pytest.mark.timeout(180)
 def test_a_server_ends_with_its_parent(
     module: str,

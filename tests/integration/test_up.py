@@ -81,8 +81,12 @@ def pmp(folder: Path, variables: Mapping[str, str], *argv: str) -> tuple[int, st
 
 
 @pytest.mark.timeout(600)
-def test_an_operator_works_beside_it_and_ctrl_c_ends_all(tmp_path: Path) -> None:
-    """A gzipped file is taken, status and doctor answer, and nothing that was started outlives Ctrl-C."""
+def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path) -> None:
+    """A gzipped file is taken, status and doctor answer, and nothing that was started outlives Ctrl-C.
+
+    Two processes cannot use one folder. A message that RabbitMQ confirmed is found by the next one. The broker also ends if its
+    process is killed. ``test_broker_restarted`` checks what it keeps then.
+    """
     file = tmp_path / "week.dat.gz"
     file.write_bytes(gzip.compress(SAMPLE.read_bytes()))
     with running(tmp_path) as (process, variables):
@@ -110,23 +114,11 @@ def test_an_operator_works_beside_it_and_ctrl_c_ends_all(tmp_path: Path) -> None
         queues = json.loads(out)["queues"]
         assert (code, {queue["consumers"] for queue in queues}) == (0, {1})
         assert pmp(tmp_path, variables, "reconcile")[0] == 0
-        process.send_signal(signal.SIGINT)
-        assert process.wait(END_SECONDS) == 0
-    assert_nothing_is_left(tmp_path)
-
-
-@pytest.mark.timeout(600)
-def test_what_is_in_its_queues_is_found_by_the_next(tmp_path: Path) -> None:
-    """A message that RabbitMQ confirmed survives the process. Two processes cannot use one folder.
-
-    The broker also ends if its process is killed. ``test_broker_restarted`` checks what it keeps then.
-    """
-    with running(tmp_path) as (process, variables):
         asyncio.run(publish_to_queue(variables["PMP_AMQP_URL"], b"before Ctrl-C"))
         assert pmp(tmp_path, {}, "up")[0] == 78
         process.send_signal(signal.SIGINT)
         assert process.wait(END_SECONDS) == 0
-    assert_nothing_runs(tmp_path)
+    assert_nothing_is_left(tmp_path)
     assert stat.S_IMODE((tmp_path / ".local" / "rabbitmq").stat().st_mode) == 0o700
     assert not (tmp_path / ".local" / "env").exists()
     former = variables
