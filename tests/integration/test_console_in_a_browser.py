@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Literal
 
 import pytest
-from axe_playwright_python.async_playwright import Axe
 from playwright.async_api import Page
 
 from tests.helpers.console import browser, real_time, served_console, signed_in
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.running import runs_well
 from tests.helpers.site_at_night import at_night
+from tests.portal.chromium import violations
 from tests.unit.workers.processing import Bench, bench, threads, ticket
 from workers.consuming.deferred import DeferredProcessor
 from workers.consuming.rehearsal import rehearse
@@ -100,6 +100,5 @@ async def test_every_page_is_accessible(tmp_path: Path) -> None:
             for width, scheme in SCREENS:
                 await page.set_viewport_size({"width": width, "height": 800})
                 await page.emulate_media(color_scheme=scheme)
-                found = await Axe().run(page)
-                assert found.response["violations"] == [], (path, scheme)
+                assert await violations(page) == [], (path, scheme)
                 assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), path

@@ -66,16 +66,21 @@ async def press(page, name):
         await found.first.press("Enter")
 
 
+async def violations(page):
+    """Return what axe finds on the page: each rule with its elements."""
+    if not await page.evaluate("'axe' in window"):
+        await page.evaluate(_axe_script())
+    return [(one["id"], [node["html"] for node in one["nodes"]]) for one in await page.evaluate(_RUN_AXE)]
+
+
 async def check(page):
     """Check the page: axe finds nothing, wide and light or at 320 px and dark. Nothing overflows. Tab shows every control."""
-    await page.evaluate(_axe_script())
     for size, scheme in ((NARROW, "dark"), (WIDE, "light")):
         await page.set_viewport_size(size)
         await page.emulate_media(color_scheme=scheme)
         if "PORTAL_SHEET" in os.environ:
             _pictures.append(base64.b64encode(await page.screenshot(full_page=True)).decode())
-        found = await page.evaluate(_RUN_AXE)
-        assert [(one["id"], [node["html"] for node in one["nodes"]]) for one in found] == [], (page.url, scheme)
+        assert await violations(page) == [], (page.url, scheme)
         assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"
     for _ in range(await page.evaluate(_WATCH_FOCUS, _CONTROLS) - 1):
         await page.keyboard.press("Tab")

@@ -90,12 +90,28 @@ def _secrets(places: Places, sent: list[SentMessage], links: set[str]) -> Check:
     against, bytes_seen = Counter[str](), 0
     for place, content, forbidden in _contents(places, passwords, secrets):
         bytes_seen += len(content)
-        against[place] += sum(secret in content for secret in forbidden)
+        against[place] += sum(secret in content for secret in _possible_in(content, forbidden))
     for name, text in places.read.items():
         against[name] += sum(secret.decode() in text for secret in secrets)
     return Check(
         "rule 38", f"bytes without any of the {len(secrets)} passwords and link secrets", bytes_seen, _shown(against)
     )
+
+
+def _possible_in(content: bytes, secrets: set[bytes]) -> set[bytes]:
+    """Leave out secrets that cannot be there. A search for each of them in a busy broker's files would take many seconds.
+
+    Cut the content into words of 8 bytes. Wherever a secret of 15 bytes or more stands, it covers a whole word.
+    """
+    if len(content) < 100_000:
+        return secrets
+    pieces = {one: {_words(one[at : at + 8])[0] for at in range(8)} for one in secrets if len(one) >= 15}
+    seen = set[int]().union(*pieces.values()).intersection(_words(content))
+    return {one for one in secrets if one not in pieces or pieces[one] & seen}
+
+
+def _words(content: bytes) -> memoryview:
+    return memoryview(content)[: len(content) // 8 * 8].cast("Q")
 
 
 def _contents(places: Places, passwords: set[bytes], secrets: set[bytes]) -> Iterator[tuple[str, bytes, set[bytes]]]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,7 @@ def digests(today: int, fills: Iterable[Fill], reviews: Reviews) -> dict[str, tu
         by_pair.setdefault((fill.patient, fill.prescriber), []).append(fill)
     left: dict[str, list[int]] = {}
     for (patient, prescriber), mine in by_pair.items():
-        for course in _courses(mine):
+        for course in _courses(tuple(mine)):
             due = _due(course, reviews.get((patient, prescriber), ()))
             has_ended = today - max(fill.last_day for fill in course) - 1 > 30
             if due is not None and not has_ended and due - today <= 14:
@@ -70,7 +71,8 @@ def _due(course: list[Fill], reviewed: Sequence[int]) -> int | None:
     return since + (365 if {fill.schedule for fill in course} == {"V"} else 90)
 
 
-def _courses(mine: list[Fill]) -> list[list[Fill]]:
+@lru_cache(maxsize=2000)  # most are the same as on the day before
+def _courses(mine: tuple[Fill, ...]) -> list[list[Fill]]:
     """Split the fills into courses, day by day. The 31st day without supply or new fill ends a course (rule 54)."""
     courses: list[list[Fill]] = []
     with_supply = {day for fill in mine for day in range(fill.filled, fill.last_day + 1)}

@@ -98,3 +98,10 @@ def test_rule_38_a_secret_is_found_wherever_it_is(left: Left) -> None:
     left.row("outbox", LINK)
     (left.folder / "broker" / "segment").write_bytes(b"\x00" + PASSWORD.encode())
     assert left.against() == {"rule 38": ("broker's files: 1", "e-mail: 1", "store file: 1")}
+
+
+@pytest.mark.parametrize("shift", range(8))
+def test_rule_38_a_secret_is_found_at_any_place_of_a_large_file(left, shift):
+    (left.folder / "broker" / "segment").write_bytes(bytes(200_000 + shift) + PASSWORD.encode())
+    (left.folder / "broker" / "wal").write_bytes(bytes(shift) + LINK.encode() + bytes(200_000))
+    assert left.against() == {"rule 38": ("broker's files: 2",)}
