@@ -127,7 +127,19 @@ class Search:
             if not one.is_animal and (exact or score >= POINTS_MIN):
                 had_zip = not wanted.zip or any(wanted.zip == form.zip for form in written)
                 found.append(_match(one, form, score, is_exact=exact and had_zip and _may_have(middle, one)))
+        found += await self._merged_with([(score, one) for exact, score, one in scored if exact], found)
         return _in_order(found)
+
+    async def _merged_with(self, forms: Sequence[tuple[float, Identity]], found: Sequence[Match]) -> list[Match]:
+        """Return the patients who were merged with these written forms, if those have no fills of their own anymore."""
+        with_fills = {entry.key for one in self.known.values() for entry in one.entries}
+        scores = {(one.patient_key, one.zip): score for score, one in forms if one.patient_key not in with_fills}
+        by_id = {whose: scores[form] for form, whose in (await persons_of(self.tx, scores)).items()}
+        return [
+            _match(one, identity_in(one.entries[-1].row), by_id[one.decided_id], is_exact=False)
+            for one in self.known.values()
+            if one.decided_id in by_id and not one.is_animal and all(one.patient_id != it.patient_id for it in found)
+        ]
 
     async def animals(self, owner: Criteria, animal: Animal) -> list[Match]:
         """Return the animals that fit. A record has the first name and the birth date of the owner or of the animal.

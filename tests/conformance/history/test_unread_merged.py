@@ -89,6 +89,15 @@ async def test_a_new_fill_is_found_under_a_birth_date_whose_other_fills_were_voi
     assert numbers(await ask(office)) == of(own, new)
 
 
+@pytest.mark.parametrize("is_projected", [False, True])
+async def test_a_merged_patient_is_offered_under_the_name_whose_fills_were_voided(office, is_projected):
+    await void(office, *await merged(office, ROBIN, UNLIKE))
+    await send_file(office, [new := fill_of(*UNLIKE)])
+    if is_projected:
+        await office.read_all()
+    assert numbers(await office.choose("ADA", await ask(office), 1)) == of(new)
+
+
 async def test_revisions_that_move_fills_between_birth_dates_are_followed(office):
     own, other = await merged(office, ROBIN, UNLIKE)
     await bring(
