@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
-from types import MappingProxyType
+from types import MappingProxyType, NoneType
 from typing import Any
 
 from pydantic import BaseModel, ValidationError
@@ -69,7 +69,7 @@ _UNKNOWN_MAX = 1000
 _VALUES_MAX = 600_000
 _COUNTED_BYTES = 1024 * 1024  # A smaller body is cheap to read, and then gets the more exact error.
 _RECORD_LIST_TIMES = 6  # A list may have 5,000 records, and one with details has 1.2 KB.
-_PLAIN = frozenset({str, int, bool, date, Decimal})
+_PLAIN = frozenset({str, int, bool, date, Decimal, NoneType})
 _NOTHING: Iterable[object] = ()
 
 
@@ -247,7 +247,7 @@ def _count_keys(value: object) -> int:
     elif isinstance(value, tuple | list):
         parts = value
     for part in parts:
-        if part is not None and type(part) not in _PLAIN:
+        if type(part) not in _PLAIN:
             found += _count_keys(part)
     return found
 

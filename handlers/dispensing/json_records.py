@@ -26,6 +26,7 @@ from messages.record_layout import JSON_NAMES, VERSION, folded, to_segment, to_s
 from store.background import giving_way
 from store.contract import as_text
 from store.dispensing.dispensations import Content, with_marks
+from store.dispensing.registrants import Registrant, registrant_of
 from store.dispensing.submissions import OpenError
 
 # As in a file (``messages.asap.records``), a quick test first proves that a record is good. Most records pass it. The others are
@@ -61,8 +62,7 @@ _Record = TypeVar("_Record", bound=Record)
 def plain_record(record: _Record) -> _Record:
     """Return the record stripped and folded, to check and store it. A quick test proves of most that nothing would change."""
     is_plain = (
-        not (record.details or record.ingredients or record.additional or record.patient.details)
-        and _are_clean(_texts(record))
+        _has_clean_texts(record)
         and record.product_qualifier == NDC
         and (record.product_id or "").isdigit()
         and _is_plain(Prescriber, _prescriber_values(vars(record.prescriber)))
@@ -71,13 +71,11 @@ def plain_record(record: _Record) -> _Record:
     return record if is_plain else folded(record)
 
 
-def _texts(record: Record) -> tuple[str | None, ...]:
-    return (*_patient_texts(vars(record.patient)), *_record_texts(vars(record)))
-
-
-@lru_cache(maxsize=1)  # it is asked twice in a row: before folding, and by the checks
-def _are_clean(texts: tuple[str | None, ...]) -> bool:
-    joined = _SEPARATOR.join([text or "" for text in texts])
+def _has_clean_texts(record: Record) -> bool:
+    patient = record.patient
+    if record.details or record.ingredients or record.additional or patient.details:
+        return False
+    joined = _SEPARATOR.join([text or "" for text in _patient_texts(vars(patient)) + _record_texts(vars(record))])
     return bool(_is_clean(joined)) and not _is_padded(joined)
 
 
@@ -98,17 +96,19 @@ class RecordChecks:
         self._fields = FieldChecks(VERSION, rules.today, dates)
         self._dispensing = DispensingChecks(VERSION, rules, self._fields, dates)
 
-    def findings(self, record: Record, content: Content) -> Sequence[Finding]:
-        """Return the findings of a record, without those of its dispenser."""
-        return NO_FINDINGS if self._is_faultless(record, content) else self._check_each_field(record)
+    def findings(self, record: Record, content: Content, *, is_as_sent: bool = False) -> Sequence[Finding]:
+        """Return the findings of a record, without those of its dispenser.
+
+        ``is_as_sent`` says that ``plain_record`` returned the same object, and so has found its texts clean.
+        """
+        is_good = (is_as_sent or _has_clean_texts(record)) and self._is_faultless(record, content)
+        return NO_FINDINGS if is_good else self._check_each_field(record)
 
     def _is_faultless(self, record: Record, content: Content) -> bool:
-        """Return True if a quick test proves that the record is good. False proves nothing."""
+        """Return True if a quick test proves that a record with clean texts is good. False proves nothing."""
         patient, filled, sold = record.patient, record.filled_on, record.sold_on
         return bool(
-            not (record.details or record.ingredients or record.additional or patient.details)
-            and _are_clean(_texts(record))
-            and record.written_on <= filled <= self._today
+            record.written_on <= filled <= self._today
             and self._born_after < patient.date_of_birth <= filled
             and (sold is None or filled <= sold <= self._today)
             and record.fill_number <= record.refills_authorized
@@ -225,6 +225,17 @@ def _of_dispenser(values: tuple[object, ...]) -> Sequence[Finding]:
     return _timeless.pharmacy(to_segment("PHA", given, Dispenser))
 
 
+def particulars_of(dispenser: Dispenser) -> Registrant:
+    """Return how to reach a record's dispenser."""
+    return _particulars(_dispenser_values(vars(dispenser)))
+
+
+@lru_cache(maxsize=20_000)
+def _particulars(values: tuple[Any, ...]) -> Registrant:
+    dispenser = Dispenser.model_construct(**dict(zip(Dispenser.model_fields, values, strict=True)))
+    return registrant_of(to_segment("PHA", vars(folded(dispenser)), Dispenser))
+
+
 @lru_cache(maxsize=20_000)
 def _of_prescriber(values: tuple[object, ...]) -> Sequence[Finding]:
     given = dict(zip(Prescriber.model_fields, values, strict=True))
@@ -249,7 +260,7 @@ class _ListReader:
     def read(self, record: Record, line: int) -> None:
         """Keep a good record. Of a bad one, keep what its correction must match."""
         original = record.model_dump_json(exclude_none=True)
-        record = plain_record(record)
+        sent, record = record, plain_record(record)
         pharmacy = self._pharmacy(record.dispenser, line)
         self.content.add_record(original)
         content = self._checks.content(record, original, said_at=self._created_at)
@@ -257,7 +268,7 @@ class _ListReader:
         of: Subject = "void" if record.status == "void" else "record"
         noted = [
             self.ledger.note(finding, line, pharmacy=pharmacy.label, prescription=number, fill_date=filled_on, of=of)
-            for finding in self._checks.findings(record, content)
+            for finding in self._checks.findings(record, content, is_as_sent=record is sent)
         ]
         faults = [fault for fault in noted if fault is not None]
         tally = self.tallies[pharmacy.index]

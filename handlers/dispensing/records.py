@@ -11,7 +11,14 @@ from pydantic import JsonValue
 
 from handlers.context import HandlerContext
 from handlers.dispensing.deadlines import report_of
-from handlers.dispensing.json_records import RecordChecks, dispensed_on, dispenser_findings, numbers_of, plain_record
+from handlers.dispensing.json_records import (
+    RecordChecks,
+    dispensed_on,
+    dispenser_findings,
+    numbers_of,
+    particulars_of,
+    plain_record,
+)
 from handlers.dispensing.parsing import Detail, check_rules
 from handlers.dispensing.register_checks import (
     UNKNOWN_VOIDED,
@@ -25,15 +32,15 @@ from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import handles
 from messages.asap.faults import Fault, Finding, Ledger, Subject, pharmacy_label
 from messages.asap.severities import CheckRules
-from messages.dispensation import DispensationRecordSubmitted, Dispenser
+from messages.dispensation import DispensationRecordSubmitted
 from messages.errors import FieldFault
 from messages.files.text import text_of
-from messages.record_layout import folded, to_segment, with_json_names
+from messages.record_layout import with_json_names
 from store.contract import as_text
 from store.dispensing import dispensations, dispensers, registrants, submissions
 from store.dispensing.dispensations import Content, Counts, with_marks
 from store.dispensing.dispensers import Report
-from store.dispensing.registrants import Registrant, registrant_of
+from store.dispensing.registrants import Registrant
 
 RecordContext = HandlerContext[DispensationRecordSubmitted]
 
@@ -75,8 +82,7 @@ class CheckedRecord:
     @property
     def registrant(self) -> tuple[Registrant, str, int]:
         """Return how to reach the dispenser, with the time and the message that say so."""
-        pha = to_segment("PHA", vars(folded(self.context.message.dispenser)), Dispenser)
-        return registrant_of(pha), self.content.said_at, self.context.seq
+        return particulars_of(self.context.message.dispenser), self.content.said_at, self.context.seq
 
     def outcome(self, verdict: str) -> Outcome:
         """Return the outcome. If a revised or voided record is unknown, check R29 decides."""
@@ -85,6 +91,8 @@ class CheckedRecord:
             unknown = [UNKNOWN_VOIDED]
         elif verdict in ("stored", "kept_out") and self.context.message.status == "revise":
             unknown = [unknown_revised(self.content)]
+        if not (unknown or self.warnings):
+            return _without_warnings(verdict)
         faults = _faults(self.rules, unknown, self.context.message)
         if faults and faults[0].severity == "error":
             return _refused(faults)
@@ -92,6 +100,11 @@ class CheckedRecord:
         if warnings := [*self.warnings, *faults]:
             result["warnings"] = [_warning(fault) for fault in warnings]
         return Done(result)
+
+
+@cache
+def _without_warnings(verdict: str) -> Done:
+    return Done({"verdict": verdict})
 
 
 class _Batch:
@@ -123,7 +136,7 @@ class _Batch:
             return unknown_dispenser(*numbers_of(dispenser))
         created_at = min(context.envelope.sent_at or context.received_at, context.received_at)  # never later (rule 49)
         content = self._checks.content(record, _original(context), said_at=self._as_text(created_at))
-        findings, marks = self._checks.findings(record, content), ""
+        findings, marks = self._checks.findings(record, content, is_as_sent=record is context.message), ""
         if of_dispenser := dispenser_findings(dispenser):
             findings = (*of_dispenser, *findings)
         day = dispensed_on(record)

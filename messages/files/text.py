@@ -89,6 +89,8 @@ def encoding_of(start: bytes) -> str:
     """Return the codec that the first four bytes of a file call for: one of UTF-16, or else ``utf-8-sig``."""
     if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"
+    if 0 not in start:
+        return "utf-8-sig"
     # Without a mark, UTF-16 shows by the zero bytes of its first two letters.
     zeros = [byte == 0 for byte in start]
     if zeros == [False, True, False, True]:

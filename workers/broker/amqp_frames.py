@@ -194,13 +194,17 @@ def _table(data: bytes, at: int) -> tuple[Mapping[str, Any], int]:
 
 
 def _moment(data: bytes, at: int) -> tuple[datetime | None, int]:
-    seconds: float = _LONG(data, at)[0]
+    return _moment_of(_LONG(data, at)[0]), at + 8
+
+
+@lru_cache(maxsize=64)  # many messages are sent in the same second
+def _moment_of(seconds: float) -> datetime | None:
     if seconds > _MILLISECONDS_FROM:
         seconds /= 1000.0
     try:
-        return datetime.fromtimestamp(seconds, UTC), at + 8
+        return datetime.fromtimestamp(seconds, UTC)
     except (ValueError, OverflowError, OSError):
-        return None, at + 8
+        return None
 
 
 def _octet(data: bytes, at: int) -> tuple[int, int]:

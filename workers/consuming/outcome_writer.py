@@ -158,10 +158,11 @@ class OutcomeWriter:
         outcomes = await handler.handle_all(contexts)
         is_shared = handler.is_bulk and len(messages) > 1
         for (seq, one), context, outcome, recording in zip(messages, contexts, outcomes, recordings, strict=True):
-            self._outgoing += context.outgoing
-            changes = [] if is_shared else recording.changes
-            e_mails = email_changes((message.key for message in context.outgoing), key)
-            await self._write(seq, one, outcome, [*changes, *e_mails])
+            changes = [] if is_shared else list(recording.changes)
+            if context.outgoing:
+                self._outgoing += context.outgoing
+                changes += email_changes((message.key for message in context.outgoing), key)
+            await self._write(seq, one, outcome, changes)
         if is_shared and together.changes:
             self._audit_entries.append(audit.Entry("pmp", kind, "done", changes=together.changes))
 
