@@ -6,8 +6,10 @@ import asyncio
 import errno
 import os
 import tempfile
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from itertools import islice
 from typing import IO, Any, NamedTuple
 
 from messages.envelope import Whole
@@ -39,6 +41,8 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
     with the process. The connection cannot pause instead, because RabbitMQ closes it after 30 seconds.
     """
 
+    _queue: deque[Delivered]
+
     def __init__(self, held_bytes_max: int, body_bytes_max: BodyBytesMax | None = None) -> None:
         super().__init__()
         self.body_bytes_max = body_bytes_max
@@ -62,6 +66,10 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         self._held_bytes += len(one.body)
         self.taken += 1
         self.put_nowait(one)
+
+    def peek(self, most: int) -> list[Delivered]:
+        """Return those of the next so many messages whose bodies are in memory. They stay in the buffer."""
+        return [one for one in islice(self._queue, most) if one.tag not in self._on_disk]
 
     def release(self, batch: Iterable[Delivered]) -> None:
         """Remove acknowledged messages."""

@@ -33,6 +33,7 @@ from store.dispensing import publishers
 from store.messaging import backlog, deferred, inbox
 from store.messaging.inbox import Claimed
 from store.precedence import bulk_work
+from workers.consuming import read_ahead
 from workers.consuming.answers import accepted
 from workers.consuming.attempt import SERVICE_AWAY, Attempt, Dead, PreparedMessage, Wait, after_failure, reason_of
 from workers.consuming.notes import NoteWriter, Sealed
@@ -129,7 +130,8 @@ class Processor:
 
     def _decode(self, envelope: Envelope) -> Message:
         self.programme.publishers.check(envelope)
-        message = decode(envelope, self.limits)
+        ahead = read_ahead.current()
+        message = (ahead and ahead.message_of(envelope)) or decode(envelope, self.limits)
         self.programme.publishers.check_person(envelope.sender, message)
         return message
 
@@ -152,11 +154,16 @@ class Processor:
     async def _commit(self, attempt: Attempt, messages: Sequence[PreparedMessage]) -> None:
         if self.notes is not None:
             await self.notes.catch_up()
-        now = self.clock()
+        now, loop, ahead = self.clock(), asyncio.get_running_loop(), read_ahead.current()
 
         async def unit(tx: Transaction) -> tuple[Summary, Sealed | None]:
             summary = await self.write_outcomes(tx, attempt, messages, now)
-            return summary, None if self.notes is None else await self.notes.seal_within(tx)
+            sealed = None if self.notes is None else await self.notes.seal_within(tx)
+            if (
+                ahead is not None and len(messages) > 1
+            ):  # any earlier, it would compete with this thread for the interpreter
+                loop.call_soon_threadsafe(ahead.read, self._decode)
+            return summary, sealed
 
         with metrics.BATCH_SECONDS.time():
             summary, sealed = await self.store.write(unit)
@@ -164,7 +171,7 @@ class Processor:
         if attempt.deferred is None:
             metrics.observe_waits((one.envelope.sent_at for one in messages), self.clock())
         # This writes the log after the acknowledgement, which needs several turns of the loop.
-        asyncio.get_running_loop().call_later(0.002, _log_outcomes, summary)
+        loop.call_later(0.002, _log_outcomes, summary)
         if self.notes is not None:
             await self.notes.publish(sealed)
         if summary.has_new_work:

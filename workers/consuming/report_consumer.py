@@ -13,8 +13,9 @@ from aio_pika.abc import AbstractChannel, AbstractConnection
 
 from store.operations import unprocessed
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
-from workers.consuming.quarantine import deliveries_of
+from workers.consuming.quarantine import Delivery
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consuming.read_ahead import ReadAhead
 from workers.consuming.reception import Reception
 from workers.consuming.turns import Turns
 from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped, wait_for_any
@@ -56,6 +57,7 @@ class ReportConsumer(QueueConsumer):
         reception.wake = turns.wake = self._work_signal.send
         turns.halted = self._halted
         self._buffer: DeliveryBuffer | None = None
+        self._ahead = ReadAhead(self._next_batch)
         self._waits_for_room = False
         self._read_to: datetime | None = None
         """Everything that reached the queue before this moment is processed or stored."""
@@ -107,7 +109,11 @@ class ReportConsumer(QueueConsumer):
             self._waits_for_room = True
             await wait_for_any(self._halted, seconds=_LOOK_SECONDS)
         self._waits_for_room = False
-        await self._reception.receive(deliveries_of(batch))
+        with self._ahead.batch(batch) as envelopes:
+            await self._reception.receive(list(map(Delivery, envelopes, (one.redelivered for one in batch))))
+
+    def _next_batch(self) -> Sequence[Delivered]:
+        return () if self._buffer is None else self._buffer.peek(self._settings.batch_max)
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
         self._buffer = buffer
