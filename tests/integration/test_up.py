@@ -9,11 +9,12 @@ import http.client
 import json
 import os
 import signal
+import socket
 import stat
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -44,10 +45,15 @@ def environment(folder: Path, **more: str) -> dict[str, str]:
 
 
 @contextmanager
-def running(folder: Path) -> Iterator[tuple[subprocess.Popen[str], Mapping[str, str]]]:
+def running(folder: Path, **more: str) -> Iterator[tuple[subprocess.Popen[str], Mapping[str, str]]]:
     """``pmp up`` when it is ready, and the variables in the file that it names for clients."""
     with subprocess.Popen(
-        [*PMP, "up"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=folder, env=environment(folder)
+        [*PMP, "up"],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        cwd=folder,
+        env=environment(folder, **more),
     ) as process:
         try:
             assert process.stdout is not None
@@ -69,6 +75,19 @@ def running(folder: Path) -> Iterator[tuple[subprocess.Popen[str], Mapping[str, 
             process.kill()
 
 
+def own_addresses():
+    """Return free addresses that no other site takes meanwhile: not the usual ports, and none that the system hands out."""
+    ports = (port for port in range(20_000 + os.getpid() % 1000 * 10, 32_000) if is_free(port))
+    roles = ("PORTAL", "ENTRANCE", "SFTP", "CONSOLE", "HEALTH")
+    return {f"PMP_{role}_LISTEN": f"127.0.0.1:{next(ports)}" for role in roles}
+
+
+def is_free(port):
+    with suppress(OSError), socket.create_server(("127.0.0.1", port)):
+        return True
+    return False
+
+
 def variables_in(file: Path) -> Mapping[str, str]:
     """What a shell has after reading the file."""
     shell = ["sh", "-c", f"set -a; . {file}; env"]
@@ -87,9 +106,10 @@ def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path)
     Two processes cannot use one folder. A message that RabbitMQ confirmed is found by the next one. The broker also ends if its
     process is killed. ``test_broker_restarted`` checks what it keeps then.
     """
+    addresses = own_addresses()
     file = tmp_path / "week.dat.gz"
     file.write_bytes(gzip.compress(SAMPLE.read_bytes()))
-    with running(tmp_path) as (process, variables):
+    with running(tmp_path, **addresses) as (process, variables):
         code, out = pmp(tmp_path, {}, "submit", str(file), "--json")
         answer = json.loads(out)
         assert (code, answer["status"], answer["result"]["pharmacies"][0]["stored"]) == (0, "accepted", 3)
@@ -122,7 +142,7 @@ def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path)
     assert stat.S_IMODE((tmp_path / ".local" / "rabbitmq").stat().st_mode) == 0o700
     assert not (tmp_path / ".local" / "env").exists()
     former = variables
-    with running(tmp_path) as (process, variables):
+    with running(tmp_path, **addresses) as (process, variables):
         assert variables == former, "clients need not be set anew"
         assert asyncio.run(read_from_queue(variables["PMP_AMQP_URL"])) == b"before Ctrl-C"
         process.kill()
