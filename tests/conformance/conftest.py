@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -14,8 +14,22 @@ import pytest
 from store.contract import Store
 from store.postgres import open_postgres
 from store.sqlite import open_sqlite
+from tests.helpers.reused_database import ReusedDatabase
 
 OpenStore = Callable[[], Awaitable[Store]]
+
+
+@pytest.fixture(scope="session")
+def reused_database(postgres):
+    with closing(ReusedDatabase(postgres)) as database:
+        yield database
+
+
+@pytest.fixture
+def fresh_postgres_url(reused_database):
+    """Provide a database that has all tables and no rows. Here it is mostly the one of the test before."""
+    with reused_database.lent() as url:
+        yield url
 
 
 @pytest.fixture
