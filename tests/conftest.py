@@ -47,6 +47,11 @@ use_secret("")  # Tests make keys when they are collected.
 watch_handlers()
 
 
+def pytest_collection_modifyitems(items):
+    """Begin with the longest file. Near the end it would run alone while the other processes have nothing left."""
+    items.sort(key=lambda item: not item.nodeid.startswith("tests/portal/test_stories.py"))
+
+
 def pytest_collection_finish():
     """Keep the modules and the collected tests out of later searches for cycles, and prepare quick starts."""
     gc.freeze()
