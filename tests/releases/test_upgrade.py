@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import email
-import email.policy
 import json
 import re
 from datetime import timedelta
@@ -18,6 +16,7 @@ from notifier.folder import FolderTransport
 from store.messaging import dead_letters
 from store.messaging.recipients import RecipientRules
 from store.operations import audit, overview
+from tests.helpers import mail_parser
 from tests.helpers.people import example_renderer
 from tests.releases.stores import story
 from tests.releases.stores.copies import STORES, upgraded
@@ -100,7 +99,7 @@ async def _mails_leave(site):
     while await sender.run_once():
         pass
     assert await site.rows("SELECT name, state, reply FROM outbox WHERE channel = 'mail' AND state <> 'sent'") == []
-    mails = [email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in folder.glob("*.eml")]
+    mails = [mail_parser.parsed(file.read_bytes()) for file in folder.glob("*.eml")]
     assert {mail["To"] for mail in mails} == {recipient for _, recipient in due}
     text = "\n".join(f"{mail['Subject']}\n{mail.get_body(('plain',)).get_content()}" for mail in mails)
     assert not re.search(r"\bNone\b|Nothing to do today", text)

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import email
-import email.policy
 import re
 from dataclasses import dataclass, field
 from email.message import EmailMessage
 
+from tests.helpers import mail_parser
 from tests.helpers.mail_sink import ReceivedMail
 
 PORTAL = "https://portal.example.org"
@@ -32,7 +31,7 @@ class ReadMail:
 
 def opened(mail: ReceivedMail) -> ReadMail:
     """Return the content of a received mail. It must have plain text besides the HTML."""
-    message = email.message_from_bytes(mail.content, policy=email.policy.default)
+    message = mail_parser.parsed(mail.content)
     assert isinstance(message, EmailMessage)
     text, html = message.get_body(("plain",)), message.get_body(("html",))
     assert text is not None

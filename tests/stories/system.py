@@ -10,15 +10,17 @@ import time as machine_time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, time, timedelta
 from functools import partial
 
 from handlers.context import Programme
 from handlers.links import with_links_opened
+from handlers.secrets import Vault
 from messages.codec import Limits
 from store.contract import Store, as_text
 from store.messaging.recipients import RecipientRules
+from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.looking import connections_kept
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.site import Site, until
@@ -157,7 +159,7 @@ async def run_system(
         WakeSignal(),
         asyncio.Event(),
     )
-    programme = factory.programme_of(settings)
+    programme = replace(factory.programme_of(settings), vault=Vault(settings.private_keys(), hasher=QUICK_HASHER))
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(factory.open_store(settings))
         await store.migrate()

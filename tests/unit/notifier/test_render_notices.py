@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import email
-import email.policy
 import re
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone
@@ -20,13 +18,14 @@ from notifier.catalogue import catalogue
 from notifier.mime import Attachment
 from notifier.pages import PAGES
 from notifier.render import Mail, Notice, Renderer
+from tests.helpers import mail_parser
 
 NAMES = [template.name for template in catalogue()]
 PLANNED_AT = datetime(2026, 11, 24, 8, 41, 42, tzinfo=UTC)
 
 
 def parsed(mail: Mail) -> EmailMessage:
-    message = email.message_from_bytes(mail.content, policy=email.policy.default)
+    message = mail_parser.parsed(mail.content)
     assert not message.defects
     return message
 
