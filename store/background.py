@@ -25,9 +25,10 @@ _PAUSE_SECONDS_MAX = 3.0  # Longer than the transaction of the largest file.
 
 @dataclass(slots=True)
 class _Foreground:
-    """The work that others step aside for. Only event loops change this."""
+    """The work that others step aside for."""
 
     running: set[object]
+    locking: set[object]
     quiet_at: float = 0.0
 
 
@@ -39,7 +40,7 @@ class _Thread(threading.local):
     counted_at = 0.0
 
 
-_foreground, _thread = _Foreground(set()), _Thread()
+_foreground, _thread = _Foreground(set(), set()), _Thread()
 
 
 @contextmanager
@@ -51,6 +52,19 @@ def foreground() -> Iterator[None]:
     finally:
         _foreground.quiet_at = time.monotonic() + QUIET_SECONDS
         _foreground.running.discard(token)
+
+
+@contextmanager
+def holding_lock() -> Iterator[None]:
+    """Keep the background threads pausing while bulk work holds a lock, because whoever comes next waits for its end.
+
+    They do not count this pause, since bulk work goes on during it.
+    """
+    _foreground.locking.add(token := object())
+    try:
+        yield
+    finally:
+        _foreground.locking.discard(token)
 
 
 def in_background(function: Callable[Parameters, T], /, *arguments: Parameters.args, **named: Parameters.kwargs) -> T:
@@ -76,12 +90,15 @@ async def off_the_loop(function: Callable[[], T]) -> T:
 
 def give_way() -> None:
     """Pause while there is work in the foreground. Outside ``in_background``, do nothing."""
-    if not _thread.is_background or not _is_busy():
+    if not _thread.is_background:
+        return
+    if _foreground.locking:
+        _sleep_while(lambda: bool(_foreground.locking), time.monotonic() + _PAUSE_SECONDS_MAX)
+    if not is_busy():
         return
     now = time.monotonic()
     until = now + min(_thread.credit_seconds + (now - _thread.counted_at) * _PAUSE_FACTOR, _PAUSE_SECONDS_MAX)
-    while _is_busy() and time.monotonic() < until:
-        time.sleep(QUIET_SECONDS)
+    _sleep_while(is_busy, until)
     _thread.counted_at = time.monotonic()
     _thread.credit_seconds = until - _thread.counted_at
 
@@ -94,5 +111,11 @@ def giving_way(items: Iterable[T], every: int = 32) -> Iterator[T]:
             give_way()
 
 
-def _is_busy() -> bool:
+def _sleep_while(is_true: Callable[[], bool], until: float) -> None:
+    while is_true() and time.monotonic() < until:
+        time.sleep(QUIET_SECONDS)
+
+
+def is_busy() -> bool:
+    """Tell whether there is work in the foreground."""
     return bool(_foreground.running) or time.monotonic() < _foreground.quiet_at

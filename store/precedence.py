@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -50,6 +50,8 @@ class Precedence:
     Bulk work never starves, because in all it gives way no longer than it has written.
     """
 
+    is_request_open: Callable[[], bool] = lambda: False
+    """Tells of work that will soon need the store, such as a login whose password is being hashed."""
     _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     _urgent: int = 0
     _quiet_at: float = 0.0
@@ -74,7 +76,7 @@ class Precedence:
         """Wait until a bulk write may begin."""
         async with self._turn:
             until = time.monotonic() + self._credit_seconds
-            while (now := time.monotonic()) < until and (self._urgent or now < self._quiet_at):  # noqa: ASYNC110 - quiet is a span of time
+            while (now := time.monotonic()) < until and not self._is_quiet(now):  # noqa: ASYNC110 - quiet is a span of time
                 await asyncio.sleep(QUIET_SECONDS)
             try:
                 yield
@@ -83,3 +85,6 @@ class Precedence:
                 self._credit_seconds = min(max(until - now, 0) + ended - now, _CREDIT_SECONDS_MAX)
                 if ended - now > _LONG_SECONDS:
                     self._quiet_at = ended + min(max((ended - now) * _PAUSE_SHARE, QUIET_SECONDS), _PAUSE_SECONDS_MAX)
+
+    def _is_quiet(self, now: float) -> bool:
+        return not (self._urgent or now < self._quiet_at or self.is_request_open())

@@ -22,7 +22,7 @@ import aiosqlite
 
 from messages.errors import Misconfigured, PmpError, StoreAway, StoreUnusable
 from store.age import refuse_newer_store
-from store.background import foreground, give_way, in_background
+from store.background import foreground, give_way, holding_lock, in_background, is_busy
 from store.contract import Conflict, Row, Transaction, Value
 from store.precedence import Precedence, is_bulk, is_long_reader
 from store.requirements import refuse_old_sqlite
@@ -44,6 +44,7 @@ _AWAY = frozenset(
 _CLOSED = frozenset({"Connection closed", "no active connection", "Cannot operate on a closed database."})
 """The texts for a closed connection. aiosqlite and sqlite3 have no error code for it."""
 _CACHE_KIB = 8 * 1024  # A larger cache is not faster, because the kernel caches the file, too.
+_ROWS_AT_ONCE = 64  # A long read gives way after so many rows, which take about a millisecond.
 _WAL_PAGES_BEFORE_CHECKPOINT = 4000  # 16 MiB. More pages make the file large, fewer pages slow down the writer.
 
 
@@ -75,7 +76,12 @@ class SqliteTransaction(Transaction):
         give_way()
         found = self._statements[statement]
         before = self._connection.total_changes
-        rows = self._connection.execute(found.sql, found.ordered(values)).fetchall()
+        cursor = self._connection.execute(found.sql, found.ordered(values))
+        rows = some = cursor.fetchmany(_ROWS_AT_ONCE)
+        while len(some) == _ROWS_AT_ONCE:
+            give_way()
+            some = cursor.fetchmany(_ROWS_AT_ONCE)
+            rows += some
         self.writes += self._connection.total_changes != before
         return cast("Sequence[Row]", rows)
 
@@ -124,7 +130,7 @@ class SqliteStore:
         self._writer = writer
         self._reader = reader
         self._long_reader = long_reader or reader
-        self._precedence = Precedence()
+        self._precedence = Precedence(is_busy)
         self.path = path
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
@@ -135,13 +141,13 @@ class SqliteStore:
             return await _in_thread(self._writer, lambda connection: _write(connection, unit))
 
     async def _write_bulk(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-        """Write when it is this write's turn. It runs in the foreground, because whoever comes next waits for its end."""
+        """Write when it is this write's turn."""
         patience = None
         while True:
             async with self._precedence.bulk_turn():
                 patience = patience or _Patience(_BULK_RETRY_SECONDS, self._precedence.is_anybody_waiting)
-                with suppress(_SteppedAside), foreground():
-                    return await _in_thread(self._writer, partial(_write, unit=unit, patience=patience))
+                with suppress(_SteppedAside):
+                    return await _in_thread(self._writer, partial(_write_undisturbed, unit=unit, patience=patience))
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``."""
@@ -324,10 +330,16 @@ def _transaction(connection: sqlite3.Connection, patience: _Patience | None = No
         raise
 
 
-def _write(
-    connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]], patience: _Patience | None = None
+def _write(connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    with _transaction(connection):
+        return _run_unit(unit, connection)
+
+
+def _write_undisturbed(
+    connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]], patience: _Patience
 ) -> T:
-    with _transaction(connection, patience):
+    """Write while other bulk work pauses. That may go on during the commit, which waits for the disk and runs no Python."""
+    with _transaction(connection, patience), holding_lock():
         return _run_unit(unit, connection)
 
 

@@ -19,6 +19,7 @@ from messages.codec import Limits
 from messages.errors import Misconfigured, Transient
 from messages.message import families
 from notifier.render import Renderer
+from store.background import foreground
 from store.contract import Store
 from store.messaging.dead_letters import Reason
 from store.messaging.recipients import RecipientRules
@@ -207,9 +208,13 @@ def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -
         with bulk_work():
             await quarantine.process(deliveries)
 
+    async def process_in_foreground(deliveries: Sequence[Delivery]) -> None:
+        with foreground():
+            await quarantine.process(deliveries)
+
     def consumer_of(limits: ConsumerSettings) -> QueueConsumer:
         queue = limits.queue
-        process = process_as_bulk if queue in _BULK else quarantine.process
+        process = process_as_bulk if queue in _BULK else process_in_foreground
         if queue not in _REPORTS:
             return QueueConsumer(url, limits, lambda batch: process(deliveries_of(batch)), failures)
         turns = Turns(quarantine, queue, limits.batch_max, min(settings.lease_seconds, LEASE_SECONDS))

@@ -2,9 +2,10 @@
 
 import asyncio
 import threading
+from contextlib import ExitStack
 
 from store import background
-from store.background import foreground, give_way, giving_way, in_background, off_the_loop
+from store.background import foreground, give_way, giving_way, holding_lock, in_background, off_the_loop
 from store.precedence import bulk_work
 
 
@@ -30,6 +31,16 @@ def test_it_goes_on_although_the_foreground_never_rests(monkeypatch):
     monkeypatch.setattr(background, "_PAUSE_SECONDS_MAX", 0.01)
     with foreground():
         assert in_background(lambda: sum(giving_way(range(100), every=1))) == 4950
+
+
+def test_a_thread_without_credit_still_pauses_while_bulk_work_holds_a_lock(monkeypatch):
+    monkeypatch.setattr(background, "_PAUSE_FACTOR", 0)
+    pauses = []
+    with ExitStack() as transaction:
+        transaction.enter_context(holding_lock())
+        monkeypatch.setattr(background.time, "sleep", lambda seconds: pauses.append(transaction.close()))
+        in_background(give_way)
+    assert len(pauses) == 1
 
 
 def test_no_other_thread_pauses(monkeypatch):

@@ -7,8 +7,13 @@ from contextlib import closing
 
 import pytest
 
+from store.background import foreground, is_busy
 from store.precedence import Precedence, bulk_work
 from store.sqlite import open_sqlite
+from workers.bootstrap import consumers_of, processor_of
+from workers.consuming.quarantine import Quarantine
+from workers.runtime.process import Watchdog
+from workers.settings import load_settings
 
 
 @pytest.fixture
@@ -65,6 +70,50 @@ async def test_the_long_read_of_a_job_delays_neither_people_nor_files(sqlite):
     await job
 
 
+@pytest.mark.parametrize("number", [0, 64, 200])
+async def test_a_long_read_gives_way_between_its_rows(sqlite, monkeypatch, number):
+    pauses = []
+    await sqlite.migrate()
+    marks = [(str(one),) for one in range(number)]
+    await sqlite.write(lambda tx: tx.execute("INSERT INTO queue_marks (queue, read_to) VALUES (?, '')", marks))
+    monkeypatch.setattr("store.sqlite.give_way", lambda: pauses.append(None))
+    found = await sqlite.read(lambda tx: tx.rows("backlog.marks"))
+    assert sorted((row["queue"],) for row in found) == sorted(marks)
+    assert len(pauses) > number // 100
+
+
+async def test_a_job_does_not_read_during_a_bulk_write(sqlite):
+    await sqlite.migrate()
+    unit, begun, ends = held()
+    with bulk_work(reads_long=True):
+        file = asyncio.create_task(sqlite.write(unit))
+        await asyncio.to_thread(begun.wait, 20)
+        job = asyncio.create_task(sqlite.read(lambda tx: tx.rows("backlog.marks")))
+    done, _ = await asyncio.wait([job], timeout=0.05)
+    ends.set()
+    await asyncio.gather(file, job)
+    assert not done
+
+
+async def test_a_bulk_write_waits_for_a_request_that_has_not_reached_the_store(sqlite):
+    order = []
+
+    async def write(name):
+        async def unit(tx):
+            order.append(name)
+
+        await sqlite.write(unit)
+
+    sqlite._precedence._credit_seconds = 20
+    with foreground():
+        with bulk_work():
+            file = asyncio.create_task(write("file"))
+        await asyncio.wait([file], timeout=0.05)
+        await write("login")
+    await file
+    assert order == ["login", "file"]
+
+
 async def test_bulk_work_goes_on_although_people_never_pause():
     precedence, turns = Precedence(), 0
     with precedence.urgent():
@@ -94,3 +143,16 @@ async def test_a_person_passes_a_bulk_write_that_waits_for_another_process(sqlit
         await asyncio.wait([login], timeout=0.3)
     await asyncio.gather(file, login)
     assert order == ["login", "file"]
+
+
+async def test_a_request_is_in_the_foreground_from_its_delivery_on(sqlite, monkeypatch):
+    seen, settings = [], load_settings()
+
+    async def process(self, deliveries):
+        seen.append(is_busy())
+
+    monkeypatch.setattr("store.background._foreground.quiet_at", 0.0)
+    monkeypatch.setattr(Quarantine, "process", process)
+    consumers = consumers_of(settings, processor_of(settings, sqlite, None), Watchdog(20))
+    await next(one for one in consumers if one.queue == "pmp.logins")._handle([])
+    assert seen == [True]
