@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from itertools import groupby
 from operator import itemgetter
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 import lz4.block
 
@@ -101,7 +101,7 @@ def _unpacked(stored: Row) -> bytes:
     """Return a part as it was sent. It is compressed if it is shorter than its share of the body."""
     body: bytes = stored["body"]
     is_packed = len(body) < min(_PART_BYTES, stored["body_bytes"] - stored["part"] * _PART_BYTES)
-    return lz4.block.decompress(body) if is_packed else body
+    return cast("bytes", lz4.block.decompress(body)) if is_packed else body
 
 
 async def heads(tx: Transaction, queue: str) -> list[Head]:
