@@ -94,7 +94,8 @@ async def put_all(tx: Transaction, queue: str, arrivals: Iterable[Arrival]) -> N
 
 def _packed(part: bytes) -> bytes:
     """Compress a part, unless that saves nothing. Reports shrink to a quarter, in much less time than the disk needs for them."""
-    return min(part, lz4.block.compress(part), key=len)
+    packed: bytes = lz4.block.compress(part)
+    return min(part, packed, key=len)
 
 
 def _unpacked(stored: Row) -> bytes:
