@@ -138,8 +138,14 @@ async def patients_of_sound(tx: Transaction, among: Searched, sound: int) -> Seq
 
     Call this before you read the written forms that the projection has stored, because it deletes a file's patients afterwards.
     """
-    found = await unread_persons.of_sound(tx, among.seqs, sound) if among.seqs else []
-    rows = await tx.rows("unread.persons", spans=json.dumps(among.spans)) if among.spans else ()
+    seqs, spans = among.seqs, among.spans
+    if (
+        spans and among.missing is None
+    ):  # On PostgreSQL a file may have been committed since. A span would read it whole.
+        seqs = sorted({*seqs, *await unread_persons.messages(tx, most=SEARCHED_MAX + 1)})
+        spans = _without(seqs, spans)
+    found = await unread_persons.of_sound(tx, seqs, sound) if seqs else []
+    rows = await tx.rows("unread.persons", spans=json.dumps(spans)) if spans else ()
     return [*found, *map(tuple, rows)]
 
 
@@ -160,9 +166,7 @@ async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
     seqs = await unread_persons.messages(tx, most=SEARCHED_MAX + 1)
     late = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()
     # The last span has no end, because on PostgreSQL a revision may give a record a newer message meanwhile.
-    ends = [progress["passed_seq"], *(seq for seq in seqs if seq > progress["passed_seq"]), sys.maxsize]
-    spans = [(seq, seq) for seq in late.difference(seqs)]
-    spans += [(before + 1, after - 1) for before, after in pairwise(ends) if after - before > 1]
+    spans = _without(seqs, [*((seq, seq) for seq in late), (progress["passed_seq"] + 1, sys.maxsize - 1)])
     spans = await _with_gaps_apart(tx, spans, progress)
     if len(seqs) <= SEARCHED_MAX and not await tx.row("unread.beyond", spans=json.dumps(spans), most=SEARCHED_MAX):
         return Searched(seqs, spans, progress["unkeyed_seq"], first)
@@ -174,6 +178,16 @@ async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
         return await searched(tx, looks=looks - 1)
     passed, upto, missing = await _first_records(tx, progress)
     return Searched((), [(passed + 1, upto)], missing, first)
+
+
+def _without(seqs: Sequence[int], spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Cut messages, which are in order, out of spans."""
+    return [
+        (before + 1, after - 1)
+        for first, last in spans
+        for before, after in pairwise([first - 1, *seqs[bisect(seqs, first - 1) : bisect(seqs, last)], last + 1])
+        if after - before > 1
+    ]
 
 
 async def _with_gaps_apart(tx: Transaction, spans: Sequence[tuple[int, int]], progress: Row) -> list[tuple[int, int]]:

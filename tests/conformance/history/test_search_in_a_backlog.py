@@ -7,6 +7,7 @@ from itertools import count
 
 import pytest
 
+from handlers.dispensing.patients_by_sound import sound_number
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from messages.import_ import ImportFills
 from store.history import fills
@@ -147,6 +148,14 @@ async def test_a_mistyped_birth_date_is_found_among_more_records_than_a_search_w
         answer = await office.ask("D0", first_name, last_name, "1980-04-03")
         assert (answer.outcome, answer.persons[0].date_of_birth) == ("choose", date(1980, 3, 4))
     assert (await office.ask("D0", "Sam", "Newman", "1966-06-06")).outcome == "no-data"
+
+
+async def test_a_file_that_is_committed_during_a_search_is_not_read_whole(office):
+    await send_file(office, [fill_of("ALDER", "ROBIN", "1980-03-04", "06103")])
+    among = await office.store.read(fills.searched)
+    await send_file(office, [fill_of(name, "ROBIN", "1955-11-30", "06103") for name in ("ALDER", "BIRCH", "CEDAR")])
+    found = await office.store.read(lambda tx: fills.patients_of_sound(tx, among, sound_number("ALDER", "ROBIN")))
+    assert [(one[0], one[2]) for one in found] == [("ALDER", "1980-03-04"), ("ALDER", "1955-11-30")]
 
 
 async def test_a_report_names_the_same_person_under_another_birth_date_in_an_unread_file(office):
