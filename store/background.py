@@ -11,10 +11,11 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import ParamSpec, TypeVar
 
-from store.precedence import QUIET_SECONDS, is_bulk
+from store.precedence import QUIET_SECONDS, bulk_work, is_bulk
 
 Parameters = ParamSpec("Parameters")
 T = TypeVar("T")
@@ -29,6 +30,8 @@ class _Foreground:
 
     running: set[object]
     locking: set[object]
+    aside: list[object]
+    """Running work that now waits for a background thread."""
     quiet_at: float = 0.0
 
 
@@ -40,18 +43,32 @@ class _Thread(threading.local):
     counted_at = 0.0
 
 
-_foreground, _thread = _Foreground(set(), set()), _Thread()
+_foreground, _thread = _Foreground(set(), set(), []), _Thread()
+_own: ContextVar[object] = ContextVar("own_foreground", default=None)
 
 
 @contextmanager
 def foreground() -> Iterator[None]:
     """Keep the background threads pausing during this block, and for a moment after it."""
     _foreground.running.add(token := object())
+    outer = _own.set(token)
     try:
         yield
     finally:
+        _own.reset(outer)
         _foreground.quiet_at = time.monotonic() + QUIET_SECONDS
         _foreground.running.discard(token)
+
+
+@contextmanager
+def long_read() -> Iterator[None]:
+    """Make a request's reads bulk work. The request leaves the foreground meanwhile, or they would pause for it."""
+    _foreground.aside.append(token := _own.get())
+    try:
+        with bulk_work(reads_long=True):
+            yield
+    finally:
+        _foreground.aside.remove(token)
 
 
 @contextmanager
@@ -96,11 +113,10 @@ def give_way() -> None:
         _sleep_while(lambda: bool(_foreground.locking), time.monotonic() + _PAUSE_SECONDS_MAX)
     if not is_busy():
         return
-    now = time.monotonic()
-    until = now + min(_thread.credit_seconds + (now - _thread.counted_at) * _PAUSE_FACTOR, _PAUSE_SECONDS_MAX)
+    worked = time.thread_time() - _thread.counted_at  # A thread that waits for its next job earns no pause.
+    until = time.monotonic() + min(_thread.credit_seconds + worked * _PAUSE_FACTOR, _PAUSE_SECONDS_MAX)
     _sleep_while(is_busy, until)
-    _thread.counted_at = time.monotonic()
-    _thread.credit_seconds = until - _thread.counted_at
+    _thread.counted_at, _thread.credit_seconds = time.thread_time(), until - time.monotonic()
 
 
 def giving_way(items: Iterable[T], every: int = 32) -> Iterator[T]:
@@ -118,4 +134,4 @@ def _sleep_while(is_true: Callable[[], bool], until: float) -> None:
 
 def is_busy() -> bool:
     """Tell whether there is work in the foreground."""
-    return bool(_foreground.running) or time.monotonic() < _foreground.quiet_at
+    return bool(_foreground.running.difference(_foreground.aside)) or time.monotonic() < _foreground.quiet_at

@@ -33,6 +33,16 @@ def bulk_work(*, reads_long: bool = False) -> Iterator[None]:
         _is_bulk.reset(bulk)
 
 
+@contextmanager
+def awaited_work() -> Iterator[None]:
+    """Suspend ``bulk_work`` while this task holds something that requests wait for. It must not give way to them then."""
+    bulk = _is_bulk.set(False)
+    try:
+        yield
+    finally:
+        _is_bulk.reset(bulk)
+
+
 def is_bulk() -> bool:
     """Tell whether this task does bulk work."""
     return _is_bulk.get()

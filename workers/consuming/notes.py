@@ -27,6 +27,7 @@ from messages.errors import BrokerAway, StoreAway, StoreUnusable, Transient
 from store.contract import Store, Transaction, as_moment, as_text
 from store.operations import changes, journal
 from store.operations.journal import Finding, Head
+from store.precedence import awaited_work
 from workers.runtime.logs import place_of
 
 log = structlog.get_logger("pmp.journal")
@@ -110,7 +111,7 @@ class NoteWriter:
             if self._calls_served >= call:
                 return
             calls = self._calls
-            with self._as_outage():
+            with self._as_outage(), awaited_work():
                 await self._publish()
             self._calls_served, self._is_behind = calls, False
 
@@ -132,7 +133,7 @@ class NoteWriter:
             await self.flush()
             return
         async with self._lock:
-            with self._as_outage():
+            with self._as_outage(), awaited_work():
                 await self._send_all(sealed)
 
     @contextmanager

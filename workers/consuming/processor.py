@@ -28,11 +28,11 @@ from messages.envelope import Envelope
 from messages.errors import Permanent
 from messages.list import ListRequested
 from messages.message import Message, sealed_fields
+from store.background import long_read
 from store.contract import Store, Transaction
 from store.dispensing import publishers
 from store.messaging import backlog, deferred, inbox
 from store.messaging.inbox import Claimed
-from store.precedence import bulk_work
 from workers.consuming import read_ahead
 from workers.consuming.answers import accepted
 from workers.consuming.attempt import SERVICE_AWAY, Attempt, Dead, PreparedMessage, Wait, after_failure, reason_of
@@ -159,9 +159,8 @@ class Processor:
         async def unit(tx: Transaction) -> tuple[Summary, Sealed | None]:
             summary = await self.write_outcomes(tx, attempt, messages, now)
             sealed = None if self.notes is None else await self.notes.seal_within(tx)
-            if (
-                ahead is not None and len(messages) > 1
-            ):  # any earlier, it would compete with this thread for the interpreter
+            if ahead is not None and len(messages) > 1:
+                # Any earlier, it would compete with this thread for the interpreter.
                 loop.call_soon_threadsafe(ahead.read, self._decode)
             return summary, sealed
 
@@ -192,7 +191,7 @@ class Processor:
         try:
             if result is None and make is not None:
                 reads_long = isinstance(context.message, ListRequested) and context.message.list == "today"
-                with bulk_work(reads_long=True) if reads_long else nullcontext():  # logins must not wait for a digest
+                with long_read() if reads_long else nullcontext():  # logins must not wait for a digest
                     result = await self.store.read(lambda tx: make(replace(context, tx=tx)))
             await self.send_privately(context.envelope, accepted(context.envelope, Done(result)))
         except Exception as error:  # noqa: BLE001 - the message is committed, so this must not look like its failure

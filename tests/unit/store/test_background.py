@@ -3,13 +3,26 @@
 import asyncio
 import threading
 from contextlib import ExitStack
+from types import SimpleNamespace
+
+import pytest
 
 from store import background
-from store.background import foreground, give_way, giving_way, holding_lock, in_background, off_the_loop
-from store.precedence import bulk_work
+from store.background import (
+    foreground,
+    give_way,
+    giving_way,
+    holding_lock,
+    in_background,
+    is_busy,
+    long_read,
+    off_the_loop,
+)
+from store.precedence import bulk_work, is_long_reader
 
 
-async def test_a_background_thread_pauses_until_the_foreground_is_done():
+async def test_a_background_thread_pauses_until_the_foreground_is_done(monkeypatch):
+    monkeypatch.setattr(background, "_PAUSE_FACTOR", 10**9)
     begun, read = threading.Event(), []
 
     def parse():
@@ -31,6 +44,31 @@ def test_it_goes_on_although_the_foreground_never_rests(monkeypatch):
     monkeypatch.setattr(background, "_PAUSE_SECONDS_MAX", 0.01)
     with foreground():
         assert in_background(lambda: sum(giving_way(range(100), every=1))) == 4950
+
+
+def test_a_thread_earns_its_pauses_by_work_and_not_by_waiting(monkeypatch):
+    clock = SimpleNamespace(now=0.0, worked=0.0)
+    clock.monotonic, clock.thread_time = lambda: clock.now, lambda: clock.worked
+    clock.sleep = lambda seconds: setattr(clock, "now", clock.now + seconds)
+    monkeypatch.setattr(background, "time", clock)
+    monkeypatch.setattr(background, "_thread", background._Thread())
+    monkeypatch.setattr(background._foreground, "quiet_at", 0.0)
+    with foreground():
+        clock.now, clock.worked = 60.0, 0.1
+        in_background(give_way)
+    assert clock.now == pytest.approx(60.3, abs=0.01)
+
+
+def test_a_long_read_pauses_for_other_requests_but_not_for_its_own(monkeypatch):
+    monkeypatch.setattr(background._foreground, "quiet_at", 0.0)
+    with foreground():
+        with long_read():
+            assert is_long_reader()
+            assert not is_busy()
+            with foreground():
+                assert is_busy()
+        background._foreground.quiet_at = 0.0
+        assert is_busy()
 
 
 def test_a_thread_without_credit_still_pauses_while_bulk_work_holds_a_lock(monkeypatch):
