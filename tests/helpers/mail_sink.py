@@ -16,6 +16,7 @@ import subprocess
 import time
 from collections import deque
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import TracebackType
@@ -249,7 +250,8 @@ class _Conversation(SMTP):
 
     def cut(self) -> None:
         if self.transport is not None:  # uvloop's transports are of another class
-            cast(asyncio.Transport, self.transport).abort()
+            with suppress(AttributeError):  # Debian 12's Python raises it if a TLS connection was closed twice
+                cast(asyncio.Transport, self.transport).abort()
 
     async def act(self, action: Action) -> str | None:
         match action:
