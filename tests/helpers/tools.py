@@ -20,6 +20,8 @@ PACKAGES = {
     "promtool": "prometheus",
     "ssh": "openssh-client",
 }
+FORCED = {"chromium-headless-shell": "chromium"}
+"""Packages to unpack even if they are installed. Chromium looks for the files of chromium-common beside its program."""
 
 
 def unavailable(program, cause):
@@ -35,7 +37,8 @@ def unpacked(program):
     package = PACKAGES[program]
     if not (shutil.which("apt-get") and shutil.which("dpkg")):
         unavailable(program, f"this system cannot unpack Debian's package {package}.")
-    ran = subprocess.run([UNPACK, program, package], check=False, capture_output=True, text=True)
+    command = [UNPACK, program, package, FORCED.get(program, package)]
+    ran = subprocess.run(command, check=False, capture_output=True, text=True)
     if ran.returncode:
         unavailable(program, f"Debian's package {package} could not be unpacked: {ran.stderr.strip()}")
     return Path(ran.stdout.splitlines()[-1])
