@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterator
 from importlib import import_module, resources
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Literal, get_args, get_origin
 
 from prometheus_client.metrics import MetricWrapperBase
@@ -30,6 +31,7 @@ from store.statements import statements
 from tests.helpers.console import site_of
 from workers.broker.topology import plan
 from workers.cli.app import _app
+from workers.portal.app import portal_app
 from workers.runtime import metrics
 from workers.settings import Settings
 from workers.settings.descriptions import shown
@@ -89,6 +91,8 @@ def _web():
     yield from _routes("entrance", "", entrance.app(fhir(entrance, None)))
     yield from _routes("console", "", console_app(site))
     yield from _routes("health", "", health.health_app(None, dict, None))
+    portal = SimpleNamespace(settings=SimpleNamespace(url="https://pmp.example.org", forms_per_minute=1))
+    yield from _routes("portal", "", portal_app(portal))
 
 
 def _routes(server, above, app):

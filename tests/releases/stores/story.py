@@ -110,6 +110,8 @@ async def tell(release):
         await _sessions(release)
         await _imports(release)
         await release.add_publisher(ADDED_PUBLISHER, PHARMACY)
+    if release.version >= (0, 4):
+        await _backlog(release)
 
 
 async def _apply(release, name, role="Pharmacist", *, verdict="accepted", **more):
@@ -279,3 +281,13 @@ async def _imports(release):
     for kind, body in (("import.accounts", {"rows": [account]}), ("import.fills", form | {"rows": [fill]})):
         answer = await release.send(kind, body)
         assert answer["result"]["stored"] == 1, answer
+
+
+async def _backlog(release):
+    """Leave two lists in the backlog. The worker died during the first, and the second corrects its fill RX40."""
+    lists = {"BACKLOG-1": record("RX40", *OTHER), "BACKLOG-2": record("RX40", *OTHER, status="revise", quantity="20")}
+    for transaction, fill in lists.items():
+        release.now += timedelta(seconds=1)
+        body = {"transaction": transaction, "created_at": release.now.isoformat(), "records": [fill]}
+        await release.leave_in_backlog("dispensation.records_submitted", body)
+    await release.lose_turn()

@@ -22,7 +22,7 @@ import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -61,6 +61,8 @@ VERSION = tuple(map(int, tomllib.loads(Path("pyproject.toml").read_text())["proj
 if VERSION >= (0, 3):
     from handlers.one_time_codes import code_at
     from store.dispensing import publishers
+if VERSION >= (0, 4):
+    from store.messaging import backlog
 
 HERE = Path(__file__).parent
 RUN_ONCE = "turn" if IS_FORMAT_1 else "run_once"
@@ -116,6 +118,17 @@ class Release:
     async def add_publisher(self, name, dispenser):
         """Store what `pmp publishers add` stores. The command itself needs a broker."""
         await self.store.write(lambda tx: publishers.add(tx, name, [dispenser]))
+
+    async def leave_in_backlog(self, kind, body):
+        self.sent += 1
+        envelope = Envelope(f"m-{self.sent}", kind, "gateway", json.dumps(body).encode(), reply_to="gateway.answers")
+        arrival = backlog.Arrival(envelope, self.now)
+        await self.store.write(lambda tx: backlog.put_all(tx, "pmp.dispensation", [arrival]))
+
+    async def lose_turn(self):
+        """Lease the first message of the backlog, as a worker that then dies."""
+        lease = {"now": self.now, "leased_until": self.now + timedelta(seconds=20), "day_of": datetime.date}
+        assert await self.store.write(lambda tx: backlog.lease(tx, "pmp.dispensation", "gateway", most=1, **lease))
 
     async def report(self, question):
         """Ask for a history, and remember the answer as the user read it."""
