@@ -12,6 +12,8 @@ from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 
+from store.long_reads import _reads_long
+
 QUIET_SECONDS = 0.003
 """The steps of one request follow each other within this time. A writer in another process tries the lock more often."""
 _CREDIT_SECONDS_MAX = 1.0  # Enough for the requests that gather behind the largest file.
@@ -19,7 +21,6 @@ _LONG_SECONDS = 0.02  # After a shorter write, a pause would cost bulk work more
 _PAUSE_SHARE, _PAUSE_SECONDS_MAX = 0.05, 0.05  # On a busy machine, another process may need so long to take the lock.
 
 _is_bulk = ContextVar("is_bulk", default=False)
-_reads_long = ContextVar("reads_long", default=False)
 
 
 @contextmanager

@@ -112,7 +112,9 @@ async def _sealed_page(context: AnyContext) -> Mapping[str, JsonValue]:
     return {"sealed": seal(page.model_dump_json(exclude_none=True), key)}
 
 
-@handles(ListRequested, only_reads=True, private_answer=_sealed_page)
+@handles(
+    ListRequested, only_reads=True, private_answer=_sealed_page, reads_long=lambda asked: readable[asked.list].is_slow
+)
 async def list_requested(context: HandlerContext[ListRequested]) -> Done:
     """Return a page of a list to a user, encrypted (rules 60, 108)."""
     one = readable[context.message.list]

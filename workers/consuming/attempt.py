@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -17,6 +17,7 @@ from store.messaging.backlog import Turn
 from store.messaging.dead_letters import Origin, Reason
 from store.messaging.deferred import CHECK_AGAIN, Deferred
 from store.operations.overview import RETRIED
+from workers.consuming.sources import BacklogTurn, DeferredRow, Redelivery, Source
 from workers.runtime.logs import place_of
 
 SERVICE_AWAY = (Transient, StoreUnusable)
@@ -42,25 +43,40 @@ class Attempt:
     """The message as it waited in the store."""
     turn: Turn | None = None
     """The messages as they waited in the backlog."""
+    source: Source = field(init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        if self.deferred is not None:
+            source: Source = DeferredRow(self.deferred)
+        elif self.turn is not None:
+            source = BacklogTurn(self.turn)
+        else:
+            source = Redelivery(lost_attempts=self.number - 1) if self.is_counted else Source()
+        object.__setattr__(self, "source", source)
 
     def received_at_of(self, envelope: Envelope) -> datetime:
         """Return when one of the messages first arrived. Those of a turn arrived on one day, but not together."""
-        return self.received_at if self.turn is None else self.turn.messages[envelope.key].received_at
+        return self.source.received_at_of(envelope.key) or self.received_at
+
+    @property
+    def sent_times(self) -> list[datetime | None]:
+        """Return when the messages were sent, for the metric of waits. Only their first outcome counts there."""
+        return [envelope.sent_at for envelope in self.envelopes] if self.source.is_first_outcome else []
 
     @property
     def failures(self) -> int:
         """Return how many attempts in a row have failed if this one fails. Waiting for a prerequisite is no failure."""
-        return self.number if self.deferred is None or self.deferred.code in RETRIED else 1
+        return self.number if self.source.follows_failure else 1
 
     @property
     def gives_up_at(self) -> datetime | None:
         """Return when the message stops waiting, if it has waited before."""
-        return self.deferred.gives_up_at if self.deferred else None
+        return self.source.gives_up_at
 
     @property
     def is_sender_informed(self) -> bool:
         """Return whether the sender knows already that the message waits."""
-        return self.deferred is not None and self.deferred.code not in RETRIED
+        return not self.source.follows_failure
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +128,12 @@ def reason_of(error: Permanent) -> Reason:
     return Reason(error.code, error.text, error.field, error.faults, is_senders_mistake=True)
 
 
+def if_poison(attempt: Attempt) -> Dead | None:
+    """Return the decision about a message that has ended the process too often, and None for any other."""
+    lost = attempt.source.lost_attempts
+    return after_lost_attempts(lost) if lost >= LOST_ATTEMPTS_MAX else None
+
+
 def after_lost_attempts(attempts: int) -> Dead:
     """Return the decision about a message that ended the process in each attempt."""
     return Dead(Reason("ends_the_process", f"The process ended during each of {attempts} attempts."), attempts)
@@ -140,8 +162,8 @@ def after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Pol
         due_at=now + timedelta(seconds=policy.retry_seconds * 4 ** (failures - 1)),
         gives_up_at=attempt.gives_up_at or now + timedelta(days=policy.defer_days),
         attempts=failures,
-        waits_for=attempt.deferred.waits_for if attempt.deferred else None,
-        is_ordered=attempt.deferred is not None and attempt.deferred.is_ordered,
+        waits_for=attempt.source.waits_for,
+        is_ordered=attempt.source.is_ordered,
         place=place_of(error),
     )
 

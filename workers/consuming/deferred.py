@@ -10,7 +10,7 @@ from datetime import timedelta
 from messages.errors import Transient
 from store.messaging import deferred
 from store.messaging.deferred import Deferred
-from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
+from workers.consuming.attempt import Attempt
 from workers.consuming.processor import Processor
 from workers.consuming.time_outs import process_or_fail
 
@@ -49,10 +49,7 @@ class DeferredProcessor:
 
     async def _process(self, message: Deferred) -> None:
         attempt = Attempt([message.envelope], message.handed_in_at, message.attempts, deferred=message)
-        if message.lost_attempts >= LOST_ATTEMPTS_MAX:
-            await self.processor.finish(attempt, after_lost_attempts(message.lost_attempts))
-        else:
-            await process_or_fail(self.processor, attempt)
+        await process_or_fail(self.processor, attempt)
 
     async def _lease(self) -> Deferred | None:
         now = self.processor.clock()

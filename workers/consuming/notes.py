@@ -28,12 +28,11 @@ from store.contract import Store, Transaction, as_moment, as_text
 from store.operations import changes, journal
 from store.operations.journal import Finding, Head
 from store.precedence import awaited_work
+from workers.consuming.journaling import Sealed
 from workers.runtime.logs import place_of
 
 log = structlog.get_logger("pmp.journal")
 T = TypeVar("T")
-Sealed = Sequence[tuple[int, bytes]]
-"""Encrypted notes with their numbers, oldest first."""
 
 ROWS_BYTES_MAX: Final = 1024 * 1024
 """The most compressed bytes of rows in one note."""

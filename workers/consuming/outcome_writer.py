@@ -8,8 +8,6 @@ from datetime import datetime
 from itertools import groupby
 from typing import Any, Literal, assert_never
 
-from pydantic import JsonValue
-
 from handlers.context import HandlerContext, Programme
 from handlers.kept_bodies import seal_body, shorten_body
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
@@ -21,7 +19,7 @@ from messages.message import kinds
 from store.contract import Transaction, as_moment
 from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason
-from store.messaging.inbox import InboxOutcome, KnownMessage
+from store.messaging.inbox import InboxOutcome, Key, KnownMessage
 from store.messaging.outbox import OutgoingMessage
 from store.operations import attempt_log, audit
 from store.operations.audit import Change
@@ -29,23 +27,10 @@ from store.operations.recording import Counting, Recording, email_changes
 from workers.consuming import answers
 from workers.consuming.attempt import Attempt, Dead, PreparedMessage, Wait, after_defer, behind_others
 from workers.consuming.audit_entry import entry_of
+from workers.consuming.replies import Summary
 
 ClaimedMessage = tuple[int, PreparedMessage]
 """A new message with its number in the inbox."""
-
-
-@dataclass(slots=True)
-class Summary:
-    """What one transaction did."""
-
-    outcomes: list[tuple[str, str]] = field(default_factory=list)
-    """The kind and the outcome of each message, for the log."""
-    has_new_work: bool = False
-    """Whether something is to be sent, or a deferred message is due."""
-    private_answers: list[tuple[HandlerContext[Any, Any], Mapping[str, JsonValue] | None]] = field(default_factory=list)
-    """The messages whose answers are sent right after the commit, with the result if it is known already."""
-    unrecorded_answers: list[tuple[Envelope, str]] = field(default_factory=list)
-    """The answers to messages that leave no record. They are sent right after the commit, too."""
 
 
 @dataclass(slots=True)
@@ -67,9 +52,21 @@ class OutcomeWriter:
     _first_waiting: dict[str, int] = field(default_factory=dict)
     """The first message that waits for each prerequisite. Later ones wait behind it."""
 
+    async def handle_claimed(self, messages: Sequence[PreparedMessage], claimed: Mapping[Key, int]) -> None:
+        """Handle the messages that the inbox has just numbered. All others are duplicates."""
+        numbers, new, duplicates = dict(claimed), list[ClaimedMessage](), list[PreparedMessage]()
+        for message in messages:
+            if (seq := numbers.pop(message.envelope.key, None)) is None:
+                duplicates.append(message)
+            else:
+                new.append((seq, message))
+        await self.handle(new)
+        for message in duplicates:
+            await self.answer_duplicate(message)
+
     async def handle(self, messages: Sequence[ClaimedMessage]) -> None:
         """Bring new messages to their outcomes, in order. Neighbours of the same kind share one call of their handler."""
-        if self.anyone_waits and self.attempt.deferred is None:
+        if self.anyone_waits and self.attempt.source.is_first_outcome:
             prerequisites = {one.message.prerequisite for _, one in messages if one.message is not None}
             self._first_waiting = await deferred.first_waiting(
                 self.tx, {one for one in prerequisites if one}, lock=True
@@ -175,8 +172,8 @@ class OutcomeWriter:
     async def _write(
         self, seq: int, one: PreparedMessage, outcome: Outcome | Wait | Dead, changes: Sequence[Change] = ()
     ) -> None:
-        if (self.attempt.is_counted or self.attempt.deferred is not None) and _ends_attempt(outcome):
-            await attempt_log.end(self.tx, one.envelope.key)
+        if _ends_attempt(outcome):
+            await self.attempt.source.end_attempt(self.tx, one.envelope.key)
         match outcome:
             case Done():
                 self.summary.outcomes.append((one.envelope.kind, "done"))

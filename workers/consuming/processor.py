@@ -7,38 +7,40 @@ others. New, redelivered, stored and deferred messages all take this path.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+import time
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
-from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import datetime
-from itertools import starmap
-from typing import Any, TypeVar, TypeVarTuple
+from typing import TypeVar, TypeVarTuple
 
 import structlog
-from pydantic import JsonValue
 
-from handlers.context import HandlerContext, PrepareContext, Programme
+from handlers.context import PrepareContext, Programme
 from handlers.kept_bodies import open_body
-from handlers.outcomes import Done, Refuse
+from handlers.outcomes import Refuse
 from handlers.registry import handlers
 from messages.codec import Limits, decode, unpacked_size
 from messages.envelope import Envelope
 from messages.errors import Permanent
-from messages.list import ListRequested
 from messages.message import Message, sealed_fields
-from store.background import long_read
 from store.contract import Store, Transaction
 from store.dispensing import publishers
-from store.messaging import backlog, deferred, inbox
-from store.messaging.inbox import Claimed
 from workers.consuming import read_ahead
-from workers.consuming.answers import accepted
-from workers.consuming.attempt import SERVICE_AWAY, Attempt, Dead, PreparedMessage, Wait, after_failure, reason_of
-from workers.consuming.notes import NoteWriter, Sealed
-from workers.consuming.outcome_writer import OutcomeWriter, Summary, body_to_keep
-from workers.consuming.unrecorded import answer_unrecorded, is_unrecorded
+from workers.consuming.attempt import (
+    SERVICE_AWAY,
+    Attempt,
+    Dead,
+    PreparedMessage,
+    Wait,
+    after_failure,
+    if_poison,
+    reason_of,
+)
+from workers.consuming.journaling import Journal, NoJournal, Sealed
+from workers.consuming.outcome_writer import OutcomeWriter, body_to_keep
+from workers.consuming.replies import Summary, log_outcomes, send_replies
+from workers.consuming.unrecorded import answer_unrecorded, split_unrecorded
 from workers.runtime import metrics
 from workers.runtime.logs import places
 
@@ -65,8 +67,9 @@ class Processor:
     wake: Callable[[], None] = lambda: None
     send_privately: Callable[[Envelope, str], Awaitable[None]] = _drop
     """Sends an answer that is stored nowhere (``workers.sending.private_answers``)."""
-    notes: NoteWriter | None = None
-    """Writes each commit to the journal, before its messages are answered and acknowledged."""
+    notes: Journal | None = None
+    """Gets each commit, before its messages are answered and acknowledged."""
+    count: Callable[[metrics.Commit], None] = metrics.count_commit
 
     async def process(self, attempt: Attempt) -> None:
         """Handle the messages of one attempt in one transaction. The caller acknowledges them when this returns.
@@ -75,23 +78,72 @@ class Processor:
             StoreAway: not all messages are committed. Call this again with the same attempt when the store is back.
             StoreUnusable: the database is damaged. The messages stay in the broker.
         """
+        if dead := if_poison(attempt):
+            await self.finish(attempt, dead)
+            return
         try:
             await self._commit(attempt, await self.prepare(attempt))
         except SERVICE_AWAY:
             raise
         except Exception as error:  # noqa: BLE001 - a bug in one message must not block the others
-            if len(attempt.envelopes) > 1:
-                log.warning("batch_split", messages=len(attempt.envelopes), error=type(error).__name__)
-                for envelope in attempt.envelopes:
-                    await self.process(replace(attempt, envelopes=[envelope]))
-            else:
-                _log_failure(attempt.envelopes[0], error)
-                await self.finish(attempt, after_failure(error, attempt, self.clock(), self.programme.policy))
+            await self._recover(attempt, error)
+
+    async def _commit(self, attempt: Attempt, messages: Sequence[PreparedMessage]) -> None:
+        await self._journal.catch_up()
+        now, began, read_on = self.clock(), time.monotonic(), read_ahead.during_commit(self._decode, len(messages))
+
+        async def transaction(tx: Transaction) -> tuple[Summary, Sealed | None]:
+            written = await self.write_outcomes(tx, attempt, messages, now), await self._journal.seal_within(tx)
+            read_on()
+            return written
+
+        summary, note = await self.store.write(transaction)
+        self.count(metrics.Commit(summary.outcomes, time.monotonic() - began, attempt.sent_times, self.clock()))
+        log_outcomes(summary)
+        await self._journal.publish(note)
+        if summary.has_new_work:
+            self.wake()
+        await send_replies(summary, self.store, self.send_privately)
+
+    async def write_outcomes(
+        self, tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
+    ) -> Summary:
+        """Claim the messages, run the handlers, answer duplicates and write all outcomes."""
+        recorded, unrecorded = split_unrecorded(messages, attempt.source)
+        claimed = await attempt.source.claim(tx, [message.envelope for message in recorded], now)
+        if claimed is None:
+            return Summary()
+        writer = OutcomeWriter(tx, self.programme, attempt, now, claimed.anyone_waits)
+        await writer.handle_claimed(recorded, claimed)
+        for message in unrecorded:
+            await answer_unrecorded(tx, message, self.programme, now, writer.summary)
+        await attempt.source.finish(tx, attempt.envelopes)
+        return await writer.finish()
+
+    async def _recover(self, attempt: Attempt, error: Exception) -> None:
+        """Run each message of a failed batch alone. Store the failure of a single one."""
+        if len(attempt.envelopes) > 1:
+            log.warning("batch_split", messages=len(attempt.envelopes), error=type(error).__name__)
+            for envelope in attempt.envelopes:
+                await self.process(replace(attempt, envelopes=[envelope]))
+        else:
+            _log_failure(attempt.envelopes[0], error)
+            await self.finish(attempt, after_failure(error, attempt, self.clock(), self.programme.policy))
 
     async def finish(self, attempt: Attempt, decision: Wait | Dead) -> None:
         """Store the decision about the messages. No handler runs."""
         await self.learn_senders(attempt.envelopes)
         await self._commit(attempt, [await self._decided(envelope, decision) for envelope in attempt.envelopes])
+
+    async def write_noted(self, unit: Callable[[Transaction], Awaitable[None]]) -> None:
+        """Commit a change that no handler makes. Return when the journal has it, so that the caller may acknowledge."""
+        await self._journal.catch_up()
+        await self.store.write(unit)
+        await self._journal.publish(None)
+
+    @property
+    def _journal(self) -> Journal:
+        return self.notes or NoJournal()
 
     async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
         """Do the slow work before the transaction. Messages are prepared one at a time, so other queues get a thread, too."""
@@ -115,7 +167,7 @@ class Processor:
             return PreparedMessage(envelope, message)
         read_first = handler.read_first
         snapshot = None if read_first is None else await self.store.read(lambda tx: read_first(tx, message))
-        is_earlier = await self._has_secret_from_before_upgrade(message, attempt)
+        is_earlier = bool(sealed_fields(type(message))) and await attempt.source.is_from_before_upgrade(self.store)
         received_at = attempt.received_at_of(envelope)
         context = PrepareContext(envelope, self.programme, self.clock(), received_at, snapshot, is_earlier)
         prepared = await self._in_thread(handler.prepare, message, context)
@@ -123,15 +175,9 @@ class Processor:
             return PreparedMessage(envelope, message, decision=prepared)
         return PreparedMessage(envelope, message, prepared)
 
-    async def _has_secret_from_before_upgrade(self, message: Message, attempt: Attempt) -> bool:
-        if attempt.deferred is None or not sealed_fields(type(message)):
-            return False
-        return attempt.deferred.seq <= await self.store.read(inbox.last_before_upgrade)
-
     def _decode(self, envelope: Envelope) -> Message:
         self.programme.publishers.check(envelope)
-        ahead = read_ahead.current()
-        message = (ahead and ahead.message_of(envelope)) or decode(envelope, self.limits)
+        message = read_ahead.decoded(envelope) or decode(envelope, self.limits)
         self.programme.publishers.check_person(envelope.sender, message)
         return message
 
@@ -143,117 +189,10 @@ class Processor:
     def _in_thread(self, function: Callable[[*Arguments], Result], *arguments: *Arguments) -> Awaitable[Result]:
         return asyncio.get_running_loop().run_in_executor(self.threads, function, *arguments)
 
-    async def write_noted(self, unit: Callable[[Transaction], Awaitable[None]]) -> None:
-        """Commit a change that no handler makes. Return when the journal has it, so that the caller may acknowledge."""
-        if self.notes is not None:
-            await self.notes.catch_up()
-        await self.store.write(unit)
-        if self.notes is not None:
-            await self.notes.flush()
-
-    async def _commit(self, attempt: Attempt, messages: Sequence[PreparedMessage]) -> None:
-        if self.notes is not None:
-            await self.notes.catch_up()
-        now, loop, ahead = self.clock(), asyncio.get_running_loop(), read_ahead.current()
-
-        async def unit(tx: Transaction) -> tuple[Summary, Sealed | None]:
-            summary = await self.write_outcomes(tx, attempt, messages, now)
-            sealed = None if self.notes is None else await self.notes.seal_within(tx)
-            if ahead is not None and len(messages) > 1:
-                # Any earlier, it would compete with this thread for the interpreter.
-                loop.call_soon_threadsafe(ahead.read, self._decode)
-            return summary, sealed
-
-        with metrics.BATCH_SECONDS.time():
-            summary, sealed = await self.store.write(unit)
-        metrics.count_messages(summary.outcomes)
-        if attempt.deferred is None:
-            metrics.observe_waits((one.envelope.sent_at for one in messages), self.clock())
-        # This writes the log after the acknowledgement, which needs several turns of the loop.
-        loop.call_later(0.002, _log_outcomes, summary)
-        if self.notes is not None:
-            await self.notes.publish(sealed)
-        if summary.has_new_work:
-            self.wake()
-        if summary.private_answers:  # together, so that they wait for the store only once
-            await asyncio.gather(*starmap(self._answer_privately, summary.private_answers))
-        for envelope, answer in summary.unrecorded_answers:
-            try:
-                await self.send_privately(envelope, answer)
-            except Exception as error:  # noqa: BLE001 - the sender asks again
-                _log_lost_answer(envelope, error)
-
-    async def _answer_privately(
-        self, context: HandlerContext[Any, Any], result: Mapping[str, JsonValue] | None
-    ) -> None:
-        """Send the answer, and make it if there is none yet. If this fails, the sender repeats its message and gets a new one."""
-        make = handlers()[context.envelope.kind].private_answer
-        try:
-            if result is None and make is not None:
-                reads_long = isinstance(context.message, ListRequested) and context.message.list == "today"
-                with long_read() if reads_long else nullcontext():  # logins must not wait for a digest
-                    result = await self.store.read(lambda tx: make(replace(context, tx=tx)))
-            await self.send_privately(context.envelope, accepted(context.envelope, Done(result)))
-        except Exception as error:  # noqa: BLE001 - the message is committed, so this must not look like its failure
-            _log_lost_answer(context.envelope, error)
-
-    async def write_outcomes(
-        self, tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
-    ) -> Summary:
-        """Claim the messages, run the handlers, answer duplicates and write all outcomes."""
-        recorded, unrecorded = list[PreparedMessage](), list[PreparedMessage]()
-        for one in messages:
-            is_plain = attempt.deferred is None and one.decision is None
-            (unrecorded if is_plain and is_unrecorded(one.envelope.kind) else recorded).append(one)
-        claimed = await _claim(tx, attempt, recorded, now) if recorded else Claimed({})
-        if claimed is None:
-            return Summary()
-        if attempt.turn is not None:
-            await backlog.hand_over(tx, attempt.turn, [one.key for one in attempt.envelopes], claimed)
-        writer = OutcomeWriter(tx, self.programme, attempt, now, claimed.anyone_waits)
-        new, duplicates = [], []
-        for one in recorded:
-            seq = claimed.pop(one.envelope.key, None)
-            (duplicates.append(one) if seq is None else new.append((seq, one)))
-        await writer.handle(new)
-        for one in duplicates:
-            await writer.answer_duplicate(one)
-        for one in unrecorded:
-            await answer_unrecorded(tx, one, self.programme, now, writer.summary)
-        if attempt.is_counted:
-            for envelope in attempt.envelopes:
-                await inbox.forget_attempts(tx, envelope)
-        if attempt.deferred is not None:
-            await deferred.remove(tx, attempt.deferred)
-        return await writer.finish()
-
-
-async def _claim(
-    tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
-) -> Claimed | None:
-    """Reserve the messages in the inbox. Return None if another process has the deferred message now."""
-    if attempt.deferred is None:
-        return await inbox.claim_all(tx, [one.envelope for one in messages], now)
-    if not await deferred.lock(tx, attempt.deferred):
-        return None
-    await inbox.settle(tx, attempt.deferred.seq, "done", None, now)
-    claimed = Claimed({attempt.deferred.envelope.key: attempt.deferred.seq})
-    claimed.anyone_waits = True
-    return claimed
-
 
 def _is_large(envelope: Envelope) -> bool:
     encoding = envelope.content_encoding
     return encoding != "" and unpacked_size(envelope.body, encoding) > _UNPACKED_BYTES_MAX
-
-
-def _log_outcomes(summary: Summary) -> None:
-    for (kind, outcome), number in sorted(Counter(summary.outcomes).items()):
-        log.info("settled", kind=kind, outcome=outcome, messages=number)
-
-
-def _log_lost_answer(envelope: Envelope, error: Exception) -> None:
-    log.warning("private_answer_lost", kind=envelope.kind, error=type(error).__name__, where=places(error))
 
 
 def _log_failure(envelope: Envelope, error: Exception) -> None:

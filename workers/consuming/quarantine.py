@@ -16,7 +16,7 @@ from store.messaging.inbox import Key
 from store.operations import attempt_log
 from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered
-from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
+from workers.consuming.attempt import Attempt
 from workers.consuming.processor import Processor
 from workers.consuming.time_outs import process_or_fail
 from workers.consuming.unrecorded import is_unrecorded
@@ -73,12 +73,7 @@ class Quarantine:
         with self.limit():
             known = await self.processor.store.read(lambda tx: inbox.find_known(tx, *envelope.key))
             number = await self._count(envelope) if known is None else 1
-        attempt = Attempt([envelope], self.processor.clock(), number, is_counted=True)
-        if number > LOST_ATTEMPTS_MAX:
-            with self.limit():
-                await self.processor.finish(attempt, after_lost_attempts(number - 1))
-        else:
-            await self.run(attempt)
+        await self.run(Attempt([envelope], self.processor.clock(), number, is_counted=True))
         self._numbers.pop(envelope.key, None)
 
     async def _count(self, envelope: Envelope) -> int:

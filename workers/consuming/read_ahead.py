@@ -5,6 +5,7 @@ Nothing is decided here. A message that was not read ahead, or could not be, is 
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -66,3 +67,15 @@ class ReadAhead:
 def current() -> ReadAhead | None:
     """Return the one of this task's batch, if its consumer reads ahead."""
     return _current.get()
+
+
+def decoded(envelope: Envelope) -> Message | None:
+    """Return the message of an envelope of this task's batch, if it was read ahead."""
+    ahead = current()
+    return None if ahead is None else ahead.message_of(envelope)
+
+
+def during_commit(decode: Callable[[Envelope], Message], batch_size: int) -> Callable[[], object]:
+    """Return the call that starts the reading, from any thread. Until the commit, it would compete for the interpreter."""
+    ahead, loop = current(), asyncio.get_running_loop()
+    return lambda: ahead is not None and batch_size > 1 and loop.call_soon_threadsafe(ahead.read, decode)

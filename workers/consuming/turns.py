@@ -19,7 +19,7 @@ from store.contract import Transaction
 from store.messaging import backlog
 from store.messaging.backlog import TURN_BYTES, Head, Turn
 from store.precedence import bulk_work
-from workers.consuming.attempt import LOST_ATTEMPTS_MAX, Attempt, after_lost_attempts
+from workers.consuming.attempt import Attempt
 from workers.consuming.quarantine import Quarantine
 from workers.runtime.retry import retrying
 
@@ -135,13 +135,7 @@ class Turns:
     async def _process(self, turn: Turn) -> None:
         messages = list(turn.messages.values())
         envelopes = [one.envelope for one in messages]
-        attempt = Attempt(envelopes, messages[0].received_at, turn.attempts, is_counted=True, turn=turn)
-        # As in the broker, the first lost attempt does not count: it was shared with other messages.
-        if turn.attempts - 1 > LOST_ATTEMPTS_MAX:
-            with self.quarantine.limit():
-                await self.quarantine.processor.finish(attempt, after_lost_attempts(turn.attempts - 1))
-        else:
-            await self.quarantine.run(attempt)
+        await self.quarantine.run(Attempt(envelopes, messages[0].received_at, turn.attempts, turn=turn))
 
     def _log_outage(self, state: RetryCallState) -> None:
         log.warning("store_away", queue=self.queue, reason=str(state.outcome and state.outcome.exception()))

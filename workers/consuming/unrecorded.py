@@ -5,6 +5,7 @@ Such a message may be handled twice or lose its answer, and nobody is harmed. On
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from handlers.context import HandlerContext, Programme
@@ -13,12 +14,26 @@ from handlers.registry import handlers
 from store.contract import Transaction
 from workers.consuming import answers
 from workers.consuming.attempt import PreparedMessage
-from workers.consuming.outcome_writer import Summary
+from workers.consuming.replies import Summary
+from workers.consuming.sources import Source
 
 
 def is_unrecorded(kind: str) -> bool:
     """Return whether messages of this kind leave no record."""
     return kind in handlers() and not handlers()[kind].is_recorded
+
+
+def split_unrecorded(
+    messages: Sequence[PreparedMessage], source: Source
+) -> tuple[list[PreparedMessage], list[PreparedMessage]]:
+    """Return the messages that enter the inbox, and those that skip it."""
+    recorded, unrecorded = list[PreparedMessage](), list[PreparedMessage]()
+    for message in messages:
+        if source.is_first_outcome and message.decision is None and is_unrecorded(message.envelope.kind):
+            unrecorded.append(message)
+        else:
+            recorded.append(message)
+    return recorded, unrecorded
 
 
 async def answer_unrecorded(

@@ -6,8 +6,9 @@ A label is never a sender, an address, an id or a cause: they could be personal,
 from __future__ import annotations
 
 from collections import Counter as Numbers
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
+from typing import NamedTuple
 
 import prometheus_client
 
@@ -23,6 +24,22 @@ WAIT_SECONDS = prometheus_client.Histogram(
 )
 CONSUMING = prometheus_client.Gauge("pmp_consuming", "Whether this process consumes the queue.", ["queue"])
 BUILD_INFO = prometheus_client.Gauge("pmp_build_info", "The release of this process.", ["version"])
+
+
+class Commit(NamedTuple):
+    """One transaction of the main path."""
+
+    outcomes: Sequence[tuple[str, str]]
+    seconds: float
+    sent_times: Sequence[datetime | None]
+    ended_at: datetime
+
+
+def count_commit(commit: Commit) -> None:
+    """Count a transaction of this process, or of its bulk process."""
+    BATCH_SECONDS.observe(commit.seconds)
+    count_messages(commit.outcomes)
+    observe_waits(commit.sent_times, commit.ended_at)
 
 
 def count_messages(outcomes: Iterable[tuple[str, str]]) -> None:

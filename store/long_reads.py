@@ -1,0 +1,24 @@
+"""Keep slow reads, such as those of sweeps, from delaying messages. On SQLite they have a connection of their own."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+_reads_long = ContextVar("reads_long", default=False)
+
+
+@contextmanager
+def long_reads(is_long: bool = True) -> Iterator[None]:
+    """Mark the reads of this task, and of the tasks that it creates."""
+    token = _reads_long.set(is_long)
+    try:
+        yield
+    finally:
+        _reads_long.reset(token)
+
+
+def is_long_reader() -> bool:
+    """Tell whether the reads of this task may take long."""
+    return _reads_long.get()
