@@ -10,7 +10,7 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import parse_qs, urlsplit, urlunsplit
@@ -19,9 +19,7 @@ import asyncpg
 
 from messages.errors import Misconfigured, StoreAway, StoreTooSlow, StoreUnusable
 from store.age import refuse_newer_store
-from store.background import foreground
 from store.contract import Conflict, Row, Transaction, Value
-from store.precedence import is_bulk
 from store.requirements import (
     JOURNAL_RIGHTS,
     check_postgres,
@@ -194,8 +192,7 @@ class PostgresStore:
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
-        with nullcontext() if is_bulk() else foreground():
-            return await _run_to_end(self._in_transaction(unit, readonly=False), self._server)
+        return await _run_to_end(self._in_transaction(unit, readonly=False), self._server)
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``. A cancelled caller leaves at once, although the rollback needs an answer of the server."""
@@ -203,8 +200,7 @@ class PostgresStore:
         self._reads.add(task)
         task.add_done_callback(self._reads.discard)
         try:
-            with nullcontext() if is_bulk() else foreground():
-                return await asyncio.shield(task)
+            return await asyncio.shield(task)
         finally:
             task.cancel()
 

@@ -10,11 +10,10 @@ from __future__ import annotations
 import asyncio
 import os
 import sqlite3
+import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager, suppress
-from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import TypeVar, cast
 
@@ -22,16 +21,17 @@ import aiosqlite
 
 from messages.errors import Misconfigured, PmpError, StoreAway, StoreUnusable
 from store.age import refuse_newer_store
-from store.background import foreground, give_way, holding_lock, in_background, is_busy
 from store.contract import Conflict, Row, Transaction, Value
-from store.precedence import Precedence, is_bulk, is_long_reader
+from store.long_reads import is_long_reader
 from store.requirements import refuse_old_sqlite
 from store.statements import migrations, script_parts, statements
 
 T = TypeVar("T")
+WRITER_THREAD = "sqlite-writer"
 _BUSY_SECONDS = 5.0  # After this wait for the lock of another process, the caller gets StoreAway.
 _RETRY_SECONDS = 0.001  # A transaction holds the lock for a few milliseconds.
-_BULK_RETRY_SECONDS = 0.005  # Bulk work tries less often, so the people of another process mostly get the lock first.
+_HELD_SECONDS_MAX, _FREE_SECONDS = 0.05, 3 * _RETRY_SECONDS
+"""SQLite has no queue for its lock. A writer that has had it for so long leaves it free, so that other processes get it."""
 _DAMAGED = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT})
 _AWAY = frozenset(
     {
@@ -44,21 +44,7 @@ _AWAY = frozenset(
 _CLOSED = frozenset({"Connection closed", "no active connection", "Cannot operate on a closed database."})
 """The texts for a closed connection. aiosqlite and sqlite3 have no error code for it."""
 _CACHE_KIB = 8 * 1024  # A larger cache is not faster, because the kernel caches the file, too.
-_ROWS_AT_ONCE = 64  # A long read gives way after so many rows, which take about a millisecond.
 _WAL_PAGES_BEFORE_CHECKPOINT = 4000  # 16 MiB. More pages make the file large, fewer pages slow down the writer.
-
-
-@dataclass(frozen=True, slots=True)
-class _Patience:
-    """How a write waits for the lock of another process: how often it tries, when it lets others try, and when it gives up."""
-
-    retry_seconds: float = _RETRY_SECONDS
-    steps_aside: Callable[[], bool] = lambda: False
-    until: float = field(default_factory=lambda: time.monotonic() + _BUSY_SECONDS)
-
-
-class _SteppedAside(Exception):
-    """A bulk write has not begun, and leaves the writer's thread to somebody who waits."""
 
 
 class SqliteTransaction(Transaction):
@@ -73,15 +59,9 @@ class SqliteTransaction(Transaction):
 
     async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
-        give_way()
         found = self._statements[statement]
         before = self._connection.total_changes
-        cursor = self._connection.execute(found.sql, found.ordered(values))
-        rows = some = cursor.fetchmany(_ROWS_AT_ONCE)
-        while len(some) == _ROWS_AT_ONCE:
-            give_way()
-            some = cursor.fetchmany(_ROWS_AT_ONCE)
-            rows += some
+        rows = self._connection.execute(found.sql, found.ordered(values)).fetchall()
         self.writes += self._connection.total_changes != before
         return cast("Sequence[Row]", rows)
 
@@ -130,33 +110,28 @@ class SqliteStore:
         self._writer = writer
         self._reader = reader
         self._long_reader = long_reader or reader
-        self._precedence = Precedence(is_busy)
+        self._held_since = self._freed_at = 0.0
         self.path = path
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
-        if is_bulk():
-            return await self._write_bulk(unit)
-        with self._precedence.urgent(), foreground():
-            return await _in_thread(self._writer, lambda connection: _write(connection, unit))
+        return await _in_thread(self._writer, lambda connection: self._write(connection, unit))
 
-    async def _write_bulk(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-        """Write when it is this write's turn."""
-        patience = None
-        while True:
-            async with self._precedence.bulk_turn():
-                patience = patience or _Patience(_BULK_RETRY_SECONDS, self._precedence.is_anybody_waiting)
-                with suppress(_SteppedAside):
-                    return await _in_thread(self._writer, partial(_write_undisturbed, unit=unit, patience=patience))
+    def _write(self, connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        if self._freed_at - self._held_since > _HELD_SECONDS_MAX:
+            time.sleep(max(self._freed_at + _FREE_SECONDS - time.monotonic(), 0))
+        try:
+            with _transaction(connection):
+                if (now := time.monotonic()) >= self._freed_at + _FREE_SECONDS:
+                    self._held_since = now
+                return _run_unit(unit, connection)
+        finally:
+            self._freed_at = time.monotonic()
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``."""
-        if is_long_reader() and self._long_reader is not self._reader:
-            return await _in_thread(self._long_reader, lambda connection: in_background(_read, connection, unit))
-        if is_bulk():
-            return await _in_thread(self._reader, lambda connection: _read(connection, unit))
-        with self._precedence.urgent(), foreground():
-            return await _in_thread(self._reader, lambda connection: _read(connection, unit))
+        reader = self._long_reader if is_long_reader() else self._reader
+        return await _in_thread(reader, lambda connection: _read(connection, unit))
 
     async def migrate(self) -> Sequence[str]:
         """Implement ``Store.migrate``."""
@@ -261,6 +236,7 @@ def _as_our_error(error: sqlite3.DatabaseError | ValueError) -> PmpError | None:
 
 
 def _prepare_writer(connection: sqlite3.Connection) -> None:
+    threading.current_thread().name = WRITER_THREAD
     connection.row_factory = sqlite3.Row
     connection.execute("PRAGMA busy_timeout=0")  # _execute_when_free waits instead
     try:
@@ -275,22 +251,20 @@ def _prepare_writer(connection: sqlite3.Connection) -> None:
     connection.execute(f"PRAGMA wal_autocheckpoint={_WAL_PAGES_BEFORE_CHECKPOINT}")
 
 
-def _execute_when_free(connection: sqlite3.Connection, sql: str, patience: _Patience | None = None) -> None:
+def _execute_when_free(connection: sqlite3.Connection, sql: str) -> None:
     """Run a statement that needs the lock of the file. Wait if another process has it.
 
     SQLite can wait itself, but it tries only every 0.1 s. Of two busy workers, one would then hardly get the lock. SQLite also
     does not wait if two processes open the same new file.
     """
-    patience = patience or _Patience()
+    until = time.monotonic() + _BUSY_SECONDS
     while True:
         try:
             connection.execute(sql)
         except sqlite3.OperationalError as error:
-            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY or time.monotonic() > patience.until:
+            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY or time.monotonic() > until:
                 raise
-            if patience.steps_aside():
-                raise _SteppedAside from None
-            time.sleep(patience.retry_seconds)
+            time.sleep(_RETRY_SECONDS)
         else:
             return
 
@@ -319,8 +293,8 @@ def _copy(connection: sqlite3.Connection, file: Path) -> None:
 
 
 @contextmanager
-def _transaction(connection: sqlite3.Connection, patience: _Patience | None = None) -> Iterator[None]:
-    _execute_when_free(connection, "BEGIN IMMEDIATE", patience)
+def _transaction(connection: sqlite3.Connection) -> Iterator[None]:
+    _execute_when_free(connection, "BEGIN IMMEDIATE")
     try:
         yield
         connection.execute("COMMIT")
@@ -328,19 +302,6 @@ def _transaction(connection: sqlite3.Connection, patience: _Patience | None = No
         if connection.in_transaction:
             connection.execute("ROLLBACK")
         raise
-
-
-def _write(connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]]) -> T:
-    with _transaction(connection):
-        return _run_unit(unit, connection)
-
-
-def _write_undisturbed(
-    connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]], patience: _Patience
-) -> T:
-    """Write while other bulk work pauses. That may go on during the commit, which waits for the disk and runs no Python."""
-    with _transaction(connection, patience), holding_lock():
-        return _run_unit(unit, connection)
 
 
 def _read(connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]]) -> T:

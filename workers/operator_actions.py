@@ -17,11 +17,11 @@ from handlers.secrets import Vault
 from messages.errors import Permanent
 from messages.redaction import shapes_of
 from store.contract import Row, Store, Transaction
+from store.long_reads import long_reads
 from store.messaging import dead_letters, outbox
 from store.messaging.dead_letters import Filter
 from store.messaging.deferred import envelope_of
 from store.operations.audit import Operator, record_act
-from store.precedence import bulk_work
 from store.reviews import alerts
 
 if TYPE_CHECKING:  # most commands need no sweeps
@@ -69,7 +69,7 @@ class Action:
             rows = [(no, await self.read(tx, no)) for no in numbers]
             return [no for no, row in rows if row is not None and row["state"] in self.states]
 
-        with bulk_work(reads_long=True):
+        with long_reads():
             return await store.read(unit)
 
     async def perform(
@@ -82,8 +82,7 @@ class Action:
             return [(numbers[place], await act(no=numbers[place], **extra(place))) for place in places]
 
         for first in range(0, len(numbers), _ACTS_MAX):
-            with bulk_work():
-                results = await store.write(partial(unit, places=range(len(numbers))[first : first + _ACTS_MAX]))
+            results = await store.write(partial(unit, places=range(len(numbers))[first : first + _ACTS_MAX]))
             for result in results:
                 yield result
 
@@ -115,21 +114,21 @@ async def matching_dead_letters(store: Store, which: Filter) -> list[Row]:
             found += page
         return found
 
-    with bulk_work(reads_long=True):
+    with long_reads():
         return await store.read(unit)
 
 
 async def matching_outgoing(store: Store, action: Action, *, channel: str, name: str, state: str) -> list[int]:
     """Return the numbers of all outgoing messages that match and on which the action is possible, oldest first."""
     states = {state} if state else action.states - action.only_if_named
-    with bulk_work(reads_long=True):
+    with long_reads():
         return await store.read(lambda tx: outbox.matching(tx, states, channel=channel, name=name))
 
 
 async def hurry_mails(store: Store, decision: Decision) -> int:
     """Make all e-mails due now that wait for their next attempt, in short transactions. Return how many."""
     hurry = partial(outbox.hurry_these, operator=decision.operator, why=decision.why, now=decision.now())
-    with bulk_work(reads_long=True):
+    with long_reads():
         numbers = await store.read(lambda tx: outbox.awaiting_attempt(tx, decision.now()))
         pages = (numbers[first : first + _PAGE] for first in range(0, len(numbers), _PAGE))
         return sum([await store.write(partial(hurry, numbers=page)) for page in pages])

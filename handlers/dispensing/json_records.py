@@ -23,7 +23,6 @@ from messages.asap.values import ContentDigest, Memo, Pharmacy, Status, canonica
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
 from messages.identifiers import normalise_ndc, prescribing_number
 from messages.record_layout import JSON_NAMES, VERSION, folded, to_segment, to_segments
-from store.background import giving_way
 from store.contract import as_text
 from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.registrants import Registrant, registrant_of
@@ -303,7 +302,7 @@ def read_list(message: DispensationRecordsSubmitted, now: datetime, policy: Poli
     rules = check_rules(policy, policy.local_date(now))
     created_at = as_text(min(message.created_at or now, now))
     reader = _ListReader(rules, created_at)
-    for line, record in enumerate(giving_way(message.records), start=1):
+    for line, record in enumerate(message.records, start=1):
         reader.read(record, line)
     pharmacies = tuple(reader.pharmacies.values())
     report = FileReport(

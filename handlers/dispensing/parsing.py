@@ -20,7 +20,6 @@ from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules, Setting
 from messages.asap.values import NUMBER_MAX, Header, Memo, Pharmacy, Record, Status, ZeroReport
 from messages.identifiers import prescribing_number
-from store.background import giving_way
 from store.contract import as_text
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
@@ -104,7 +103,7 @@ def read_file(body: bytes, now: datetime, policy: Policy) -> ReadSubmission:
     reading = Reading(body, rules)
     created_at = as_text(_created_at(reading.header, now, policy))
     good, errors = _Good(rules.today.isoformat(), created_at), []
-    for chunk in giving_way(reading.chunks(), every=1):
+    for chunk in reading.chunks():
         for record in chunk:
             if record.is_valid:
                 good.add(record)
@@ -143,7 +142,7 @@ def runs_of(kept: Iterable[tuple[int, Status, Content, int, Detail]]) -> tuple[R
 def runs_in(records: Iterable[Record], *, received_on: str, created_at: str) -> Sequence[Run]:
     """Return the records of a file in runs, whatever their faults."""
     good = _Good(received_on, created_at)
-    for record in giving_way(records):
+    for record in records:
         good.add(record)
     return good.runs
 

@@ -9,7 +9,6 @@ from typing import Final
 from zlib import crc32
 
 from handlers.names import sound_of, surname
-from store.background import giving_way
 from store.dispensing.dispensations import Content
 from store.dispensing.unread_persons import Packed, Written, pack
 
@@ -26,7 +25,7 @@ def sound_number(last_name: str, first_name: str) -> int:
 def patients_by_sound(runs: Iterable[Iterable[Content]]) -> Packed:
     """Return the patients of some runs of records, as they are stored."""
     by_sound: dict[int, list[Written]] = {}
-    for written in giving_way(dict.fromkeys(_patient_in(content) for run in runs for content in run), every=256):
+    for written in dict.fromkeys(_patient_in(content) for run in runs for content in run):
         by_sound.setdefault(_of_last_name(written[0]) + _of_name(written[1]), []).append(written)
     return pack(by_sound)
 

@@ -33,7 +33,6 @@ from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
-from store.background import off_the_loop
 from store.contract import as_moment
 from store.dispensing import dispensations, dispensers, registrants, submissions, unread_persons
 from store.dispensing.dispensations import Counts
@@ -122,15 +121,14 @@ def _under_used_number(read: ReadSubmission) -> ReadSubmission:
 
 async def _check(context: AnyContext, read: ReadSubmission) -> tuple[Sequence[Source], CheckedSubmission]:
     numbers = {number for one in read.pharmacies for number in (one.dea, one.npi, one.ncpdp) if number}
-    products = await off_the_loop(partial(_products, read))
     register_checks = await load_register_checks(
-        context.tx, numbers, products, today=context.received_on, programme=context.programme
+        context.tx, numbers, _products(read), today=context.received_on, programme=context.programme
     )
     sources = [
         register_checks.source((one.dea, one.npi, one.ncpdp), _dispenser_type(one), context.envelope.sender)
         for one in read.pharmacies
     ]
-    return sources, await off_the_loop(partial(CheckedSubmission, read, register_checks, sources))
+    return sources, CheckedSubmission(read, register_checks, sources)
 
 
 def _products(read: ReadSubmission) -> set[str]:

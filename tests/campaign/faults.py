@@ -96,6 +96,20 @@ async def frozen(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
         one.send(signal.SIGCONT)
 
 
+@fault("bulk process killed (SIGKILL)", 6)
+async def bulk_killed(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
+    _one_of(site.processes, fault).send_to_bulk(signal.SIGKILL)
+    yield
+
+
+@fault("bulk process frozen, then resumed", 2)
+async def bulk_frozen(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
+    process = _one_of(site.processes, fault)
+    process.send_to_bulk(signal.SIGSTOP)
+    yield
+    process.send_to_bulk(signal.SIGCONT)
+
+
 @fault("clock wrong, then corrected", 3)
 async def wrong_clock(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
     wrong = _one_of([-86_400, -3_600, -60, 60, 3_600, 86_400], fault)

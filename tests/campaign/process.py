@@ -5,16 +5,16 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
-from multiprocessing.sharedctypes import Synchronized
 from pathlib import Path
 from typing import Any
 
 from handlers.registry import handlers
 from handlers.sweeps import sweeps
+from tests.campaign.clock import use_shared_clock
 from workers import bootstrap, cli, factory
-from workers.broker.topology import DEAD, FILES, UNROUTED
+from workers.broker.topology import DEAD, UNROUTED
 from workers.consuming.queue_consumer import QueueConsumer
+from workers.running.consumers import Consumers
 from workers.runtime import logs
 from workers.runtime.process import run
 from workers.settings import load_settings
@@ -22,7 +22,7 @@ from workers.settings import load_settings
 handlers(), sweeps()
 _renderer = factory.renderer_of(load_settings())
 """All processes are copies of one that has loaded the modules and the templates. This takes seconds."""
-_QUEUES = frozenset({"pmp.ticket", "pmp.dispensation", "pmp.dispenser", FILES, UNROUTED, DEAD})
+_QUEUES = frozenset({"pmp.ticket", "pmp.dispensation", "pmp.dispenser", UNROUTED, DEAD})
 """The queues that the rounds use. The connections of all the others would need most of the time."""
 
 
@@ -34,27 +34,18 @@ def command(argv: Sequence[str], variables: Mapping[str, str], output: Path) -> 
     sys.exit(cli.main(argv))
 
 
-def main(roles: Sequence[bootstrap.Role], variables: Mapping[str, str], ahead: Synchronized[float], log: Path) -> None:
-    """Run the roles until the process ends. ``ahead`` says by how many seconds the clock is wrong."""
+def main(roles: Sequence[bootstrap.Role], variables: Mapping[str, str], log: Path) -> None:
+    """Run the roles until the process ends."""
     os.environ.update(variables)
     with log.open("ab") as file:
         os.dup2(file.fileno(), 1)
         os.dup2(file.fileno(), 2)
 
-    def now() -> datetime:
-        return datetime.now(UTC) + timedelta(seconds=ahead.value)
+    def interactive(*given: Any) -> list[QueueConsumer]:
+        return [consumer for consumer in all_interactive(*given) if consumer.queue in _QUEUES]
 
-    def consumers_of(*given: Any) -> list[QueueConsumer]:
-        return [one for one in all_consumers_of(*given) if one.queue in _QUEUES]
-
-    all_consumers_of = bootstrap.consumers_of
-    changed = {
-        "now": now,
-        "consumers_of": consumers_of,
-        "renderer_of": lambda _settings: _renderer,
-        "_checked": lambda renderer: renderer,
-    }
-    for name, value in changed.items():
-        setattr(bootstrap, name, value)
+    all_interactive, Consumers.interactive = Consumers.interactive, interactive
+    bootstrap.renderer_of, bootstrap._checked = lambda _settings: _renderer, lambda renderer: renderer
+    use_shared_clock()
     logs.configure()
-    run(bootstrap.run(load_settings(), roles))
+    run(bootstrap.run(load_settings(), roles, bulk_command=(sys.executable, "-m", "tests.campaign.clock")))

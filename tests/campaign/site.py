@@ -1,8 +1,9 @@
-"""The site of a campaign: two real processes, a mail server, and proxies on all lines between them and the servers."""
+"""The site of a campaign: two real workers, a mail server, and proxies on all lines between them and the servers."""
 
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import json
 import multiprocessing
 import os
@@ -11,16 +12,17 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from multiprocessing.context import ForkServerProcess
-from multiprocessing.sharedctypes import Synchronized
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from messages.message import GROUPS
+from tests.campaign import clock
 from tests.campaign.plan import FILE, GATEWAYS
 from tests.campaign.process import command, main
 from tests.fault.wire import proxy_to, through
 from tests.helpers import site
 from tests.helpers.broker_users import broker_user
+from tests.helpers.children import children_of
 from tests.helpers.looking import is_server
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.tcp_proxy import TcpProxy
@@ -48,6 +50,12 @@ class SiteProcess:
             with suppress(ProcessLookupError):
                 os.kill(self.process.pid, number)
 
+    def send_to_bulk(self, number: signal.Signals) -> None:
+        """Send a signal to its bulk process, if that runs."""
+        for child in children_of(self.process.pid) if self.process is not None else ():
+            with suppress(ProcessLookupError):
+                os.kill(child, number)
+
 
 @dataclass(slots=True)
 class CampaignSite:
@@ -63,10 +71,13 @@ class CampaignSite:
     gateways: dict[str, str] = field(default_factory=dict)
     """The address of each further broker user."""
     processes: list[SiteProcess] = field(default_factory=list)
-    clock: Synchronized[float] = field(default_factory=lambda: _forked.Value("d", 0.0))
+    clock: ctypes.c_double = field(init=False)
     """By how many seconds the clock of the processes is ahead."""
     one_server: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held by a fault that strikes a whole server."""
+
+    def __post_init__(self) -> None:
+        self.clock = clock.shared_offset(self.base.folder / "clock")
 
     def lines(self, to: str) -> list[TcpProxy]:
         """Return the proxies on all lines to the broker, the store or the mail server."""
@@ -85,7 +96,7 @@ class CampaignSite:
     async def supervise(self, one: SiteProcess) -> None:
         """Start the process again whenever it has ended. If nobody killed it, wait first, as systemd does."""
         while True:
-            given = (ROLES, one.variables, self.clock, self.base.folder / "log")
+            given = (ROLES, one.variables, self.base.folder / "log")
             one.process = _forked.Process(target=main, args=given, daemon=True)
             one.process.start()
             while one.process.is_alive():
@@ -139,6 +150,7 @@ def _variables(base: site.Site, lines: Mapping[str, TcpProxy]) -> dict[str, str]
     return base.variables | {
         "PMP_AMQP_URL": through(lines["broker"], base.amqp_url, heartbeat=_HEARTBEAT_SECONDS),
         "PMP_STORE": store,
+        clock.VARIABLE: str(base.folder / "clock"),
         "PMP_TRANSPORT": "smtp",
         "PMP_SMTP_HOST": "127.0.0.1",
         "PMP_SMTP_PORT": str(lines["mail"].port),

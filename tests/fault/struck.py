@@ -23,6 +23,7 @@ from notifier.transport import Accepted, BeforeFinal, Sent, ServerMisconfigured,
 from store.contract import Store, Transaction
 from tests.helpers import site
 from workers import bootstrap, factory
+from workers.running import process
 from workers.sending.private_answers import PrivateAnswers
 from workers.settings import Settings
 
@@ -131,9 +132,7 @@ def main(roles: Sequence[str]) -> None:
         return StruckTransport(transport_of(settings), strike)
 
     StruckAnswers.strike = strike
-    replaced = {"open_store": open_struck, "transport_of": struck_transport_of, "PrivateAnswers": StruckAnswers}
-    for name, struck in replaced.items():
-        setattr(bootstrap, name, struck)  # the roles look them up there
+    process.open_store, process.PrivateAnswers, bootstrap.transport_of = open_struck, StruckAnswers, struck_transport_of
     site.main(roles)
 
 

@@ -33,6 +33,8 @@ from workers.cli.options import day_of
 from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
 from workers.factory import now, open_store, programme_of
 from workers.operator_actions import run_sweep
+from workers.running.bulk_process import BULK_COMMAND
+from workers.runtime.priority import lower_priority
 from workers.runtime.process import run as run_to_end
 from workers.runtime.process import tune_interpreter
 from workers.scheduling.projection import TreatmentsProjection
@@ -61,7 +63,7 @@ def _say_at_once(line: str) -> None:
 
 
 def run() -> None:
-    """Run worker, relay, scheduler and console in this process. SIGTERM stops it after the current work."""
+    """Run worker, relay, scheduler and console together. SIGTERM stops it after the current work."""
     _run(*ROLES)
 
 
@@ -104,9 +106,11 @@ def _run(*roles: Role) -> None:
 
     def ready() -> None:
         tune_interpreter()
+        if roles == ("scheduler",):  # All its work is bulk work, so it needs no second process.
+            lower_priority()
         hint(f"Ready: {', '.join(roles)}.")
 
-    run_to_end(run_roles(settings, roles, on_ready=ready))
+    run_to_end(run_roles(settings, roles, on_ready=ready, bulk_command=BULK_COMMAND))
 
 
 rebuild_app = App(name="rebuild", help="Compute patient data again from the records.", help_format="plaintext")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol
 
 from store.contract import Transaction
 
@@ -11,18 +10,15 @@ Sealed = Sequence[tuple[int, bytes]]
 """Encrypted notes with their numbers, oldest first."""
 
 
-class Journal(Protocol):
-    """Keeps a copy of each commit outside the database."""
+class Journal:
+    """The journal of a site without one, which does nothing."""
 
     async def catch_up(self) -> None:
         """Return when a new transaction may begin."""
 
-    async def seal_within(self, tx: Transaction, /) -> Sealed | None:
+    async def seal_within(self, _tx: Transaction, /) -> Sealed | None:
         """Make the note as the last step of a transaction."""
+        return None
 
     async def publish(self, sealed: Sealed | None, /) -> None:
         """Return when the journal has all that is committed."""
-
-
-class NoJournal(Journal):
-    """The journal of a site without one. It does nothing."""

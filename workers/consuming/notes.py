@@ -27,8 +27,7 @@ from messages.errors import BrokerAway, StoreAway, StoreUnusable, Transient
 from store.contract import Store, Transaction, as_moment, as_text
 from store.operations import changes, journal
 from store.operations.journal import Finding, Head
-from store.precedence import awaited_work
-from workers.consuming.journaling import Sealed
+from workers.consuming.journaling import Journal, Sealed
 from workers.runtime.logs import place_of
 
 log = structlog.get_logger("pmp.journal")
@@ -74,7 +73,7 @@ def _cipher(private_key: bytes) -> Aead:
 
 
 @dataclass(slots=True)
-class NoteWriter:
+class NoteWriter(Journal):
     """Publishes all that any process has committed. At a site without a journal or a key, it does nothing after its first call.
 
     Args:
@@ -110,7 +109,7 @@ class NoteWriter:
             if self._calls_served >= call:
                 return
             calls = self._calls
-            with self._as_outage(), awaited_work():
+            with self._as_outage():
                 await self._publish()
             self._calls_served, self._is_behind = calls, False
 
@@ -132,7 +131,7 @@ class NoteWriter:
             await self.flush()
             return
         async with self._lock:
-            with self._as_outage(), awaited_work():
+            with self._as_outage():
                 await self._send_all(sealed)
 
     @contextmanager

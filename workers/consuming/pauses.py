@@ -8,7 +8,7 @@ from typing import Final
 
 from store.contract import Store
 from store.operations import paused
-from workers.consuming.queue_consumer import QueueConsumer
+from workers.consuming.queue_consumer import Consumer
 
 LOOK_SECONDS: Final = 5.0
 
@@ -18,7 +18,7 @@ class Pauses:
     """Pauses the consumers of this process, and knows the names of all paused parts."""
 
     store: Store
-    consumers: Sequence[QueueConsumer]
+    consumers: Sequence[Consumer]
     parts: frozenset[str] = frozenset()
 
     async def run_once(self) -> int:

@@ -37,7 +37,7 @@ from workers.consuming.attempt import (
     if_poison,
     reason_of,
 )
-from workers.consuming.journaling import Journal, NoJournal, Sealed
+from workers.consuming.journaling import Journal, Sealed
 from workers.consuming.outcome_writer import OutcomeWriter, body_to_keep
 from workers.consuming.replies import Summary, log_outcomes, send_replies
 from workers.consuming.unrecorded import answer_unrecorded, split_unrecorded
@@ -143,7 +143,7 @@ class Processor:
 
     @property
     def _journal(self) -> Journal:
-        return self.notes or NoJournal()
+        return self.notes or Journal()
 
     async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
         """Do the slow work before the transaction. Messages are prepared one at a time, so other queues get a thread, too."""

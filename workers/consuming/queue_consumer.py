@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -60,28 +61,25 @@ class ConsumerSettings:
         return max(1, self.prefetch // 2)
 
 
-class QueueConsumer:
-    """Consumes one queue until ``stop``. It waits while the broker or the store is away."""
+class Consumer(ABC):
+    """Takes the messages of one queue until ``stop``."""
 
-    def __init__(self, amqp_url: str, settings: ConsumerSettings, handle: Handle, failures: Failures) -> None:
-        self._url = amqp_url
-        self._settings = settings
-        self._handle = handle
-        self._failures, self._part = failures, f"consumer {settings.queue} on {failures.machine}"
+    def __init__(self, queue: str) -> None:
+        self._queue = queue
         self._stopping = asyncio.Event()
         self._halted = asyncio.Event()
         """Set while this consumer must take nothing: the process stops, or an operator has paused the queue."""
-        self._idle = asyncio.Event()
-        """Set while no message waits to be handled."""
-        self._unstored: Sequence[Delivered] = ()
-        """The batch that waits for the store. It outlasts its channel."""
         self.consuming = asyncio.Event()
         """Set while the broker knows this consumer."""
 
     @property
     def queue(self) -> str:
         """Return the name of the queue."""
-        return self._settings.queue
+        return self._queue
+
+    @abstractmethod
+    async def run(self) -> None:
+        """Work until stopped."""
 
     def stop(self) -> None:
         """Accept no more messages. ``run`` returns when the present ones are finished."""
@@ -99,6 +97,28 @@ class QueueConsumer:
             self._halted.set()
         elif not self._stopping.is_set():
             self._halted.clear()
+
+
+async def until_consuming(consumers: Iterable[Consumer]) -> None:
+    """Return when each consumer has begun, unless it is paused."""
+    for consumer in consumers:
+        if not consumer.is_paused:
+            await consumer.consuming.wait()
+
+
+class QueueConsumer(Consumer):
+    """Consumes one queue of the broker. It waits while the broker or the store is away."""
+
+    def __init__(self, amqp_url: str, settings: ConsumerSettings, handle: Handle, failures: Failures) -> None:
+        super().__init__(settings.queue)
+        self._url = amqp_url
+        self._settings = settings
+        self._handle = handle
+        self._failures, self._part = failures, f"consumer {settings.queue} on {failures.machine}"
+        self._idle = asyncio.Event()
+        """Set while no message waits to be handled."""
+        self._unstored: Sequence[Delivered] = ()
+        """The batch that waits for the store. It outlasts its channel."""
 
     async def run(self) -> None:
         """Consume until stopped. After any error, begin again with a new connection.

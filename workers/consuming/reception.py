@@ -20,7 +20,6 @@ from messages.message import is_private, kinds, sealed_fields
 from store.messaging import backlog
 from store.messaging.backlog import Arrival
 from store.operations import unprocessed
-from store.precedence import bulk_work
 from workers.broker.topology import APART, FILES, GIB
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery
@@ -77,8 +76,7 @@ class Reception:
             await self.process(at_once)
         if stored:
             self._senders = frozenset(in_line)
-            with bulk_work():
-                await self.processor.write_noted(lambda tx: backlog.put_all(tx, self.queue, stored))
+            await self.processor.write_noted(lambda tx: backlog.put_all(tx, self.queue, stored))
             self.wake()
 
     @property

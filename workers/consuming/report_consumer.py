@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-from collections.abc import Coroutine, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -13,12 +13,13 @@ from aio_pika.abc import AbstractChannel, AbstractConnection
 
 from store.operations import unprocessed
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
+from workers.consuming.backlog_worker import take_turns
 from workers.consuming.quarantine import Delivery
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consuming.read_ahead import ReadAhead
 from workers.consuming.reception import Reception
 from workers.consuming.turns import Turns
-from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped, wait_for_any
+from workers.runtime.service_loop import Failures, WakeSignal, run_together, run_until_stopped, wait_for_any
 
 _LOOK_SECONDS = 1.0
 _GIVE_WAY_SECONDS, _GIVE_WAY_STEP_SECONDS = 1.0, 0.01
@@ -38,7 +39,7 @@ class ReportConsumer(QueueConsumer):
     """A consumer whose senders take turns. Pausing or stopping it also halts the backlog, after the turns at hand.
 
     With ``reads_alone``, it stands by while another worker reads the queue: RabbitMQ deals messages out to all consumers, which
-    would lose their order. Every worker processes the backlog.
+    would lose their order. Every worker processes the backlog: here, or without ``turns`` in a ``BacklogWorker``.
     """
 
     def __init__(
@@ -46,16 +47,17 @@ class ReportConsumer(QueueConsumer):
         amqp_url: str,
         settings: ConsumerSettings,
         reception: Reception,
-        turns: Turns,
+        turns: Turns | None,
         failures: Failures,
         *,
         reads_alone: bool,
     ) -> None:
         super().__init__(amqp_url, settings, self._receive, failures)
         self._reception, self._turns, self._reads_alone = reception, turns, reads_alone
-        self._work_signal = WakeSignal()
-        reception.wake = turns.wake = self._work_signal.send
-        turns.halted = self._halted
+        self._has_work = WakeSignal()
+        if turns is not None:
+            reception.wake = turns.wake = self._has_work.send
+            turns.halted = self._halted
         self._buffer: DeliveryBuffer | None = None
         self._ahead = ReadAhead(self._next_batch)
         self._waits_for_room = False
@@ -69,15 +71,15 @@ class ReportConsumer(QueueConsumer):
         Raises:
             StoreUnusable: the database is damaged.
         """
-        serve = partial(
-            run_until_stopped, stopping=self._stopping, failures=self._failures, wake_signal=self._work_signal
-        )
-        await _together(
+        parts = [
             super().run(),
-            serve(f"backlog of {self.queue}", self._take_turn),
-            serve(f"small turns of {self.queue}", self._turns.pass_once),
-            serve(f"mark of {self.queue}", self._mark, wake_signal=None),
-        )
+            run_until_stopped(f"mark of {self.queue}", self._mark, stopping=self._stopping, failures=self._failures),
+        ]
+        if (turns := self._turns) is not None:
+            parts.append(
+                take_turns(turns, partial(self._take_turn, turns), self._has_work, self._stopping, self._failures)
+            )
+        await run_together(*parts)
 
     async def _mark(self) -> int:
         """Store up to when the queue has been read: once a minute, and at once on a new day. Return 0 for the service loop."""
@@ -90,7 +92,7 @@ class ReportConsumer(QueueConsumer):
             self._marked_at = read_to
         return 0
 
-    async def _take_turn(self) -> int:
+    async def _take_turn(self, turns: Turns) -> int:
         """Let the queue be emptied first: another sender's file may be at its end, and parsing would slow down the reading."""
         began = time.monotonic()
         while self._is_storing_files():
@@ -98,7 +100,7 @@ class ReportConsumer(QueueConsumer):
             if time.monotonic() - began >= most:
                 break
             await asyncio.sleep(_GIVE_WAY_STEP_SECONDS)
-        return await self._turns.run_once()
+        return await turns.run_once()
 
     def _is_storing_files(self) -> bool:
         buffer = self._buffer
@@ -140,7 +142,7 @@ class ReportConsumer(QueueConsumer):
             await wait_for_any(self._halted, seconds=_uneven(_LOOK_SECONDS))
 
     async def _watch(self, connection: AbstractConnection) -> None:
-        await _together(super()._watch(connection), self._follow(connection))
+        await run_together(super()._watch(connection), self._follow(connection))
 
     async def _follow(self, connection: AbstractConnection) -> None:
         """Note each moment at which the queue was empty, as soon as the deliveries before it are acknowledged.
@@ -167,17 +169,6 @@ class ReportConsumer(QueueConsumer):
         """Return how many messages no consumer holds, and the number of consumers."""
         queue = await channel.declare_queue(self.queue, passive=True, timeout=self._settings.watch_seconds)
         return queue.declaration_result.message_count or 0, queue.declaration_result.consumer_count or 0
-
-
-async def _together(*parts: Coroutine[None, None, None]) -> None:
-    """Run the parts until all end or one fails. Unlike a task group, raise its error as it is, because callers go by its type."""
-    tasks = [asyncio.create_task(part) for part in parts]
-    try:
-        await asyncio.gather(*tasks)
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait(tasks)
 
 
 def _uneven(seconds: float) -> float:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
@@ -18,7 +18,6 @@ from messages.errors import StoreAway
 from store.contract import Transaction
 from store.messaging import backlog
 from store.messaging.backlog import TURN_BYTES, Head, Turn
-from store.precedence import bulk_work
 from workers.consuming.attempt import Attempt
 from workers.consuming.quarantine import Quarantine
 from workers.runtime.retry import retrying
@@ -42,6 +41,8 @@ class Turns:
     """Called when a large turn begins."""
     halted: asyncio.Event = field(default_factory=asyncio.Event)
     """Set while the process stops, or an operator has paused the queue."""
+    large_job: AbstractAsyncContextManager[None] = field(default_factory=nullcontext, kw_only=True)
+    """Entered for a large turn, before its time limit begins."""
     _may_be_passed: bool = field(default=False, init=False)
     _was_busy: bool = field(default=False, init=False)
 
@@ -102,25 +103,25 @@ class Turns:
                     return turn
             return None
 
-        with bulk_work():
-            return None if self.halted.is_set() else await processor.store.write(unit)
+        return None if self.halted.is_set() else await processor.store.write(unit)
 
     def _lease_ends_at(self) -> datetime:
         return self.quarantine.processor.clock() + timedelta(seconds=self.lease_seconds)
 
     async def _hold_and_process(self, turn: Turn) -> None:
-        """Keep the lease until the turn is done, also during an outage, so that an outage costs no attempt."""
+        """Keep the lease until the turn is done, and give it back at a stop. So neither that nor an outage costs an attempt."""
         stop = stop_when_event_set(cast("threading.Event", self.halted))
         renewing = asyncio.create_task(self._renew(turn))
         try:
-            with bulk_work():
+            async with self.large_job if turn.unpacked_bytes > TURN_BYTES else nullcontext():
                 # Setting up the retries takes time, and keeps the bodies in memory for longer.
                 with suppress(StoreAway):
                     await self._process(turn)
                     return
                 await retrying(StoreAway, stop=stop, on_failure=self._log_outage)(self._process, turn)
-        except StoreAway:
-            await self.quarantine.processor.store.write(lambda tx: backlog.give_back(tx, turn))
+        except (StoreAway, asyncio.CancelledError):
+            with suppress(StoreAway):
+                await self.quarantine.processor.store.write(lambda tx: backlog.give_back(tx, turn))
             raise
         finally:
             renewing.cancel()

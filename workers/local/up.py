@@ -42,6 +42,7 @@ from workers.local.sftp import sftp_of, with_sftp
 from workers.local.site_file import LOCAL, site_file
 from workers.portal.routing import sent_kinds
 from workers.portal_role import serving_portal
+from workers.running.bulk_process import BULK_COMMAND
 from workers.runtime.process import migrated
 from workers.settings import Settings
 from workers.settings.descriptions import masked
@@ -127,7 +128,7 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
 
     greeting = asyncio.create_task(greet())
     try:
-        await bootstrap.run(site, on_ready=working.set)
+        await bootstrap.run(site, on_ready=working.set, bulk_command=BULK_COMMAND)
     finally:
         greeting.cancel()
 

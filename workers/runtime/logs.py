@@ -25,12 +25,16 @@ def _allow_listed(_: object, __: str, event: MutableMapping[str, Any]) -> Mutabl
     return event
 
 
-def configure(level: int = logging.INFO, *, to: TextIO | None = None) -> None:
-    """Write JSON lines to standard error or to a file. Each line is one write, because processes may share the file."""
+def configure(level: int = logging.INFO, *, to: TextIO | None = None, process: str = "") -> None:
+    """Write JSON lines to standard error or to a file. Each line is one write, because processes may share the file.
+
+    A child process gives its name as ``process``, which each line then has.
+    """
     structlog.configure(
         processors=[
             structlog.processors.add_log_level,
             _allow_listed,
+            lambda _, __, event: {**event, "process": process} if process else event,
             structlog.processors.TimeStamper(fmt="iso", utc=True),
             structlog.processors.JSONRenderer(),
         ],

@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, contextmanager
+from typing import NamedTuple
 
 import structlog
 from tenacity import RetryCallState, stop_after_delay
@@ -17,6 +18,7 @@ from tenacity import RetryCallState, stop_after_delay
 from messages.errors import StoreAway
 from store.contract import Store
 from store.statements import migrations
+from workers.runtime.priority import seconds_without_cpu
 from workers.runtime.retry import retrying
 
 log = structlog.get_logger("pmp.start")
@@ -96,11 +98,23 @@ def _log(state: RetryCallState) -> None:
     log.warning("waits_for_store", reason=str(why))
 
 
+class _Times(NamedTuple):
+    wall: float
+    cpu: float
+    without_cpu: float
+
+    @classmethod
+    def now(cls) -> _Times:
+        return cls(time.monotonic(), time.process_time(), seconds_without_cpu())
+
+
 class Watchdog:
     """Ends the process when a handler takes too long. It runs in a thread, because the event loop itself may be stuck.
 
     Only this works for every cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
     each is handled alone. After its counted attempts a message is a dead letter.
+
+    Its clock stands still while the process gets no CPU, because no message is to blame for that.
     """
 
     def __init__(self, limit_seconds: float, *, look_seconds: float = 1.0) -> None:
@@ -108,6 +122,7 @@ class Watchdog:
         self._look = look_seconds
         self._deadlines: dict[int, float] = {}
         self._next = 0
+        self._clock = 0.0
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="watchdog", daemon=True)
 
@@ -126,15 +141,20 @@ class Watchdog:
         """End the process if the block takes longer than the limit."""
         self._next += 1
         token = self._next
-        self._deadlines[token] = time.monotonic() + self._limit
+        self._deadlines[token] = self._clock + self._look + self._limit  # the clock may be one look behind
         try:
             yield
         finally:
             del self._deadlines[token]
 
     def _watch(self) -> None:
+        before = _Times.now()
         while not self._ended.wait(self._look):
-            now = time.monotonic()
-            if any(deadline < now for deadline in list(self._deadlines.values())):
+            after = _Times.now()
+            # If this thread itself was late, the process was stopped or throttled. Unless it computed, that is no time.
+            idle = self._look - max(after.without_cpu - before.without_cpu, 0)
+            self._clock += min(max(after.cpu - before.cpu, idle), after.wall - before.wall)
+            before = after
+            if any(deadline < self._clock for deadline in list(self._deadlines.values())):
                 log.critical("handler_is_stuck")
                 os._exit(EXIT_CODE)

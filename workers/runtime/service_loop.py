@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -70,7 +70,7 @@ class Failures:
 
 
 class WakeSignal:
-    """Tells the service loops of this process that new work is in the outbox. Other processes notice it when they poll."""
+    """Tells the service loops of this process that new work is in the outbox. ``workers.broker.wake`` tells other processes."""
 
     def __init__(self) -> None:
         self._events: list[asyncio.Event] = []
@@ -121,6 +121,17 @@ async def run_until_stopped(
             times_away = 0
             if not found:
                 await wait_for_any(stopping, woken, seconds=poll_seconds)
+
+
+async def run_together(*parts: Coroutine[None, None, None]) -> None:
+    """Run the parts until all end or one fails. Unlike a task group, raise its error as it is, because callers go by its type."""
+    tasks = [asyncio.create_task(part) for part in parts]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
 
 
 async def wait_for_any(*events: asyncio.Event, seconds: float) -> None:

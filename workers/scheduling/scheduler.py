@@ -21,11 +21,11 @@ from handlers.context import Context, Programme
 from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, pages_of, sweeps
 from messages.errors import Misconfigured, StoreTooSlow, Transient
 from store.contract import Store, Transaction, as_text
+from store.long_reads import long_reads
 from store.messaging import outbox
 from store.operations import audit, failures, sweep_runs, unprocessed
 from store.operations.audit import Entry
 from store.operations.recording import Recording, email_changes
-from store.precedence import bulk_work
 from workers.runtime.service_loop import Failures, run_until_stopped
 from workers.scheduling.steps import Step, steps_of
 
@@ -128,7 +128,7 @@ class Scheduler:
         of that day and has no notice yet.
         """
         stopping = stopping or asyncio.Event()
-        with bulk_work(reads_long=True):
+        with long_reads():
             match sweep:
                 case Sweep():
                     written = await self._run_daily(sweep, on, stopping)
@@ -157,7 +157,7 @@ class Scheduler:
                 found.update(one.name for one in page)
             raise _DryRunEnded
 
-        with bulk_work(reads_long=True):
+        with long_reads():
             async for step in self._steps(sweep, on, self._by(on)):
                 with suppress(_DryRunEnded):
                     await (self.store.write if step.changes else self.store.read)(partial(unit, step=step))
@@ -203,6 +203,7 @@ class Scheduler:
 
     async def _run_interval(self, sweep: IntervalSweep) -> int | None:
         now, written = self.clock(), 0
+        today = self.programme.policy.local_date(now)
         slot = {"sweep": sweep.name, "slot": as_text(sweep.slot(now))}
         unbelievable = as_text(now + _CLOCKS_DIFFER_AT_MOST)
 
@@ -211,7 +212,7 @@ class Scheduler:
                 "sweeps.claim_slot", **slot, ran_at=as_text(now), ran_by=self.machine, unbelievable=unbelievable
             ):
                 raise _RanMeanwhile
-            total = written + await self._stage(tx, sweep, now.date(), step)
+            total = written + await self._stage(tx, sweep, today, step)
             if step.is_last:
                 await tx.run("sweeps.finish_slot", **slot, notices=total)
                 await failures.end(tx, _part(sweep), now)
@@ -220,7 +221,7 @@ class Scheduler:
         if await self.store.read(lambda tx: tx.row("sweeps.has_run_slot", **slot, unbelievable=unbelievable)):
             return None
         try:
-            async for step in self._steps(sweep, now.date(), now):
+            async for step in self._steps(sweep, today, now):
                 written = await self.store.write(partial(unit, step=step))
         except _RanMeanwhile:
             return None

@@ -94,6 +94,22 @@ def many(names):
     return [sent(name) for name in names.split()]
 
 
+async def test_a_turn_that_a_stop_cuts_off_has_lost_no_attempt(start, monkeypatch):
+    worker, begun = await start(), asyncio.Event()
+
+    async def gets_no_cpu(*_):
+        begun.set()
+        await asyncio.Future()
+
+    await worker.receive(*many("a1 a2"))
+    monkeypatch.setattr(Processor, "prepare", gets_no_cpu)
+    turn = asyncio.create_task(worker.turns.run_once())
+    await begun.wait()
+    turn.cancel()
+    await asyncio.wait([turn])
+    assert await rows(worker.store.store, "SELECT attempts, leased_until FROM backlog") == [(0, None)] * 2
+
+
 async def test_the_sender_who_was_served_longest_ago_is_next(start):
     worker = await start()
     await worker.receive(*many("a1 a2 a3 a4 b1 b2"))

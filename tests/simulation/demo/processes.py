@@ -19,6 +19,7 @@ from pathlib import Path
 
 from messages.errors import Misconfigured
 from workers import bootstrap
+from workers.running.bulk_process import BULK_COMMAND
 from workers.runtime import logs
 from workers.settings import Settings
 
@@ -98,7 +99,9 @@ async def _ended_well(process: Process) -> bool:
 
 async def _work(site: Settings) -> None:
     asyncio.get_running_loop().add_reader(sys.stdin.fileno(), _stop_with_input)
-    await bootstrap.run(site, ("worker", "relay"), on_ready=lambda: print("ready", flush=True))
+    await bootstrap.run(
+        site, ("worker", "relay"), on_ready=lambda: print("ready", flush=True), bulk_command=BULK_COMMAND
+    )
 
 
 def _stop_with_input() -> None:

@@ -15,7 +15,6 @@ from store.contract import is_postgres
 from store.messaging import backlog
 from store.operations import changes, journal
 from store.postgres import open_postgres
-from store.precedence import bulk_work, is_bulk
 from store.sqlite import open_sqlite
 from store.statements import statements
 from tests.helpers.databases import change, create_tables, rows, sqlite_store
@@ -144,15 +143,6 @@ async def test_a_message_and_its_note_share_one_commit(any_site, monkeypatch):
     monkeypatch.setattr(site.store, "write", lambda unit: commits.append(unit) or write(unit))
     await site.process(ticket("a"))
     assert (len(commits), len(site.journal)) == (1, 2)
-
-
-async def test_bulk_work_does_not_give_way_to_the_requests_that_wait_for_its_note(site, monkeypatch):
-    write, as_bulk = site.store.write, []
-    monkeypatch.setattr(site.store, "write", lambda unit: as_bulk.append(is_bulk()) or write(unit))
-    with bulk_work():
-        await site.writer.flush()
-        assert is_bulk()
-    assert as_bulk == [False]
 
 
 async def test_messages_that_commit_at_the_same_time_are_all_in_the_chain(any_site):
