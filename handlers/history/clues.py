@@ -16,6 +16,7 @@ from handlers.reviews.persons import known_under
 from store.contract import Transaction
 from store.history import clues
 from store.history.clues import Clue
+from store.reviews.spans import Span
 
 _PHONE_DIGITS: Final = 10
 _HOLDERS_MAX: Final = 5
@@ -59,8 +60,13 @@ def _clue(one: Entry, born_on: str, *facts: str) -> str:
 
 
 async def notice(tx: Transaction, after: int, upto: int) -> Noticed:
-    """Compare the records of some messages with all earlier ones. Only a clue that is new for its holder causes work."""
-    rows = await clues.records(tx, after=after, upto=upto)
+    """Compare the records of some messages with all earlier ones."""
+    return await notice_in(tx, Span.of_messages(after, upto))
+
+
+async def notice_in(tx: Transaction, span: Span) -> Noticed:
+    """Compare the records of a span with all earlier ones. Only a clue that is new for its holder causes work."""
+    rows = await clues.records_in(tx, span)
     entries = [one for one in differing_in(rows) if one.traits.animal is None]
     found = {Clue(clue, one.key, one.zip) for one in entries for clue in clues_of(one)}
     # The key itself is a clue, too. Its holders are the different traits under it.

@@ -7,12 +7,13 @@ other work. It first reads, and writes the result afterwards, so that nobody wai
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from datetime import date, datetime
+from functools import partial
 from typing import Final
 
-from handlers.history.clues import Form, Noticed, notice
+from handlers.history.clues import Form, Noticed, notice_in
 from handlers.history.matching import evidence, street_of
 from handlers.history.originals import read_original
 from handlers.history.search import persons_of
@@ -22,12 +23,15 @@ from handlers.reviews.projection import identity_in
 from store.contract import Transaction
 from store.history import clues, fills, identities
 from store.history.identities import Identity
-from store.reviews import projection_progress, proposals
+from store.reviews import projection_progress, proposals, spans
+from store.reviews.spans import Position, Span
 
 _FORMS_MAX: Final = 20
 """So many new written forms are compared at once. With 20 million persons, each has about 700 candidates of 10 microseconds."""
 _PAIRS_MAX: Final = 50
-"""After so many similar pairs, the other written forms wait. One pair takes about 2 ms to write, and others wait meanwhile."""
+"""After so many similar pairs, the other written forms wait."""
+_PROPOSALS_MAX: Final = 25
+"""So many are written in one transaction. Each takes up to 2 ms, and others wait meanwhile."""
 _RECORDS_MAX: Final = 1000
 _FILLS_MAX: Final = 5000
 _UNKNOWN_SOUND: Final = "-"
@@ -44,6 +48,8 @@ class Comparison:
     found: Mapping[tuple[str, str], Set[str]]
     is_any_new: bool
     noticed: Noticed = field(default_factory=Noticed)
+    end: Position | None = None
+    """Where the search goes on. Without it, that is the message after ``upto``."""
 
 
 async def compare_new(tx: Transaction) -> Comparison:
@@ -58,29 +64,44 @@ async def compare_new(tx: Transaction) -> Comparison:
         for other, facts in (await _similar(tx, one, sounds)).items():
             found[_form(one), _form(other)] |= facts
         compared[one] = sounds[one]
-    after, read = await proposals.passed(tx), (await projection_progress.progress(tx)).passed_seq
-    upto = await projection_progress.page_end(tx, after=after, upto=read, most=_RECORDS_MAX) if read > after else after
-    for pair, facts in (await _prescriptions(tx, after, upto)).items():
+    start, read = await spans.position(tx, "proposals"), (await projection_progress.progress(tx)).passed_seq
+    span = await spans.next_span(tx, start, upto=read, limit=_RECORDS_MAX)
+    has_records = span.end != start
+    for pair, facts in (await _prescriptions(tx, span)).items() if has_records else ():
         found[pair] |= facts
-    noticed = await notice(tx, after, upto) if upto > after else Noticed()
+    noticed = await notice_in(tx, span) if has_records else Noticed()
     for pair in noticed.pairs:
         found[pair] |= {"same birth date", "same identity number"}
     person_of = await persons_of(tx, {form for pair in found for form in pair})
     by_person: dict[tuple[str, str], set[str]] = defaultdict(set)
     for (one_form, other_form), facts in found.items():
         by_person[person_of[one_form], person_of[other_form]] |= facts
-    return Comparison(compared, upto, by_person, bool(new) or upto > after, noticed)
+    return Comparison(compared, span.upto, by_person, bool(new) or has_records, noticed, span.end)
 
 
 async def write_comparison(tx: Transaction, result: Comparison, *, now: datetime) -> None:
     """Store the proposals, and what was compared."""
-    for (one, other), facts in sorted(result.found.items()):
-        await proposals.propose(tx, one, other, facts, now=now)
-    for patient_id, facts in result.noticed.namesakes:
-        await proposals.propose(tx, patient_id, "", facts, now=now)
+    for unit in writes_of(result, now=now):
+        await unit(tx)
+
+
+def writes_of(result: Comparison, *, now: datetime) -> Iterator[Callable[[Transaction], Awaitable[None]]]:
+    """Yield the transactions that store a result. Only the last moves the search on; repeating the others changes nothing."""
+    found = [*sorted(result.found.items()), *(((key, ""), facts) for key, facts in result.noticed.namesakes)]
+    for start in range(0, len(found), _PROPOSALS_MAX):
+        yield partial(_propose, found=found[start : start + _PROPOSALS_MAX], now=now)
+    yield partial(_note_compared, result=result)
+
+
+async def _propose(tx: Transaction, found: Iterable[tuple[tuple[str, str], Set[str]]], now: datetime) -> None:
+    for (patient_id, other_id), facts in found:
+        await proposals.propose(tx, patient_id, other_id, facts, now=now)
+
+
+async def _note_compared(tx: Transaction, result: Comparison) -> None:
     await clues.add(tx, result.noticed.clues)
     await identities.note_compared(tx, result.sounds)
-    await proposals.pass_to(tx, result.upto)
+    await spans.move_to(tx, "proposals", result.end or Position(result.upto + 1))
 
 
 async def _similar(tx: Transaction, one: Identity, sounds: Mapping[Identity, str]) -> Mapping[Identity, Set[str]]:
@@ -129,10 +150,10 @@ async def _streets(tx: Transaction, keys: Iterable[str]) -> Mapping[Form, set[st
     return streets
 
 
-async def _prescriptions(tx: Transaction, after: int, upto: int) -> Mapping[Pair, set[str]]:
+async def _prescriptions(tx: Transaction, span: Span) -> Mapping[Pair, set[str]]:
     """Return the persons under whom one prescription stands: same pharmacy, prescription number and date written."""
     found: dict[Pair, set[str]] = defaultdict(set)
-    for row in await proposals.shared_prescriptions(tx, after=after, upto=upto) if upto > after else ():
+    for row in await proposals.shared_prescriptions_in(tx, span):
         dispenser, number, *facts = row
         one, other = _form_of(facts[:5]), _form_of(facts[5:])
         if one[0] != other[0]:

@@ -13,7 +13,6 @@ from typing import TypeVar
 
 from handlers.names import sounds_of
 from handlers.reviews.projection import identity_in, record_in
-from store.background import giving_way
 from store.history.identities import IdentityRow
 from store.reviews.projection_progress import Page
 from store.reviews.reviews import Review
@@ -21,7 +20,7 @@ from store.reviews.treatments import PatientRecord, RecordKey
 
 T = TypeVar("T")
 _SLICE_MIN = 500  # Rows in one transaction. On SQLite, histories wait for it.
-_SLICE_MAX = 4000  # This takes about as long as storing a file of 5,000 records.
+_SLICE_MAX = 1000  # This holds the write lock for about 50 ms.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
 
 
@@ -41,11 +40,11 @@ class Backlog:
         return len(self._new) + len(self._changed)
 
     def add(self, page: Page) -> None:
-        """Add the next messages."""
+        """Add the next page."""
         self.upto = page.upto
         self.late += page.late
         self._new += [(one.patient_key, one) for one in page.reviews]
-        for row in giving_way(page.records):
+        for row in page.records:
             record, (state, revision, known_as) = record_in(row), row[-3:]
             if revision > 1:
                 self._changed[record.key] = record if state == "active" else None

@@ -19,8 +19,9 @@ from handlers.reviews.projection import identity_of
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
 from store.history import identities
-from store.reviews import patients, projection_progress, proposals, rekeying, treatments
+from store.reviews import patients, projection_progress, proposals, rekeying, spans, treatments
 from store.reviews.patients import Decision
+from store.reviews.spans import Position, Span
 
 _PAGE_RECORDS: Final = 2000
 _BY, _REASON = "upgrade", "Both spellings are one name since release 0.2.0."
@@ -32,19 +33,31 @@ class Moves:
 
     upto: int
     records: Sequence[tuple[Row, Person]]
+    end: Position | None = None
+    """Where the search goes on. Without it, that is the message after ``upto``."""
 
 
 async def find_moves(tx: Transaction, *, after: int, upto: int) -> Moves:
     """Return the records to move among those of the next messages, each with its patient as it is read now."""
     last = await projection_progress.page_end(tx, after=after, upto=upto, most=_PAGE_RECORDS)
+    return await _moves_in(tx, Span.of_messages(after, last))
+
+
+async def next_moves(tx: Transaction, *, upto: int) -> Moves:
+    """Return the records to move in the next span."""
+    start = await spans.position(tx, "patient_keys")
+    return await _moves_in(tx, await spans.next_span(tx, start, upto=upto, limit=_PAGE_RECORDS))
+
+
+async def _moves_in(tx: Transaction, span: Span) -> Moves:
     found = []
-    for row in await rekeying.records(tx, after=after, upto=last):
+    for row in await rekeying.records_in(tx, span):
         one = Person(*row[6:12])
         if row["is_present"] and not is_animal(one.species) and _is_for_animal(row):
             found.append((row, one._replace(species=ANIMAL)))
         elif (surname(one.last_name), repaired(one.first_name)) != one[:2]:
             found.append((row, one))
-    return Moves(last, found)
+    return Moves(span.upto, found, span.end)
 
 
 def _is_for_animal(row: Row) -> bool:
@@ -65,7 +78,9 @@ async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: date
             await _join(tx, was, becomes, one, Decision(by=_BY, reason=_REASON, now=now, seq=row["seq"]))
         written = identity_of(one, becomes)
         await identities.add(tx, [(*written, sounds_of(written.last_name, written.first_name))])
-    await rekeying.pass_to(tx, moves.upto, is_last=is_last)
+    await spans.move_to(tx, "patient_keys", moves.end or Position(moves.upto + 1))
+    if is_last:
+        await rekeying.pass_to(tx, moves.upto, is_last=True)
 
 
 async def _join(tx: Transaction, was: str, becomes: str, person: Person, decision: Decision) -> None:

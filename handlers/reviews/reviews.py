@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from datetime import date
-
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patient_keys import Person, patient_key
 from handlers.registry import handles
 from handlers.reviews.patient_identity import named, person_in
-from handlers.reviews.projection import record_in
+from handlers.reviews.persons import known_with
+from handlers.reviews.unread_records import Unread
 from handlers.rights.refused_queries import note_refusal
 from handlers.rights.users import Actor as Actor  # noqa: PLC0414 - released here
 from handlers.rights.users import actor_of
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
 from store.contract import Transaction
-from store.history import fills, identities
+from store.history import identities
 from store.reviews import reviews
 
 CASE = "with_case"
@@ -50,7 +49,7 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         also_key=await other_key(context.tx, person_in(message.patient.facts)) if message.patient.facts else "",
     )
     result = {"patient_id": patient.patient_id}
-    if message.patient.facts is None or await _has_fills(context.tx, patient.key, message.patient.facts.date_of_birth):
+    if message.patient.facts is None or await _has_fills(context.tx, patient.key, person_in(message.patient.facts)):
         return Done(result)
     return Done(result, code="no_fills_yet", text=_NO_FILLS)
 
@@ -65,16 +64,23 @@ async def other_key(tx: Transaction, person: Person) -> str:
     if key := key_without_sex(person):
         return key
     keys = (patient_key(person._replace(gender=sex)) for sex in "FM")
-    found = [key for key in keys if await _has_fills(tx, key, date.fromisoformat(person.born_on))]
+    unread = Unread(tx)
+    found = [key for key in keys if key in await _keys_with_fills(unread, key, person.born_on)]
     return found[0] if len(found) == 1 else ""
 
 
-async def _has_fills(tx: Transaction, key: str, born_on: date) -> bool:
-    """Return whether a fill of this patient was ever stored. A misspelt name has none."""
-    if await identities.is_known(tx, key, born_on=born_on.isoformat()):
-        return True
-    unread = await fills.unread(tx, [born_on.isoformat()], from_on=date.min, to_on=date.max)
-    return any(record_in(row).patient_key == key for row in unread.rows)
+async def _has_fills(tx: Transaction, key: str, person: Person) -> bool:
+    """Return whether this patient has a fill, or may have one that cannot be searched yet. A misspelt name has none."""
+    unread = Unread(tx)
+    return bool(await _keys_with_fills(unread, key, person.born_on)) or unread.complete_to is not None
+
+
+async def _keys_with_fills(unread: Unread, key: str, born_on: str) -> set[str]:
+    """Return the key if a fill was ever stored under it, or else the keys with fills that were merged with it."""
+    if await identities.is_known(unread.tx, key, born_on=born_on):
+        return {key}
+    unread.note({key: born_on})
+    return {entry.key for patient in await known_with(unread, [key]) for entry in patient.entries}
 
 
 @handles(ReviewRequested)

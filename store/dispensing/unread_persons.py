@@ -9,7 +9,6 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from store.background import giving_way
 from store.contract import Transaction
 
 _LAST: Final = 2**31 - 1
@@ -26,7 +25,7 @@ Packed = Sequence[tuple[int, str]]
 def pack(by_sound: Mapping[int, Sequence[Written]]) -> Packed:
     """Return the rows for the patients of one message."""
     sounds, rows = sorted(by_sound), []
-    for start in giving_way(range(0, len(sounds), _SOUNDS_A_ROW)):
+    for start in range(0, len(sounds), _SOUNDS_A_ROW):
         some = sounds[start : start + _SOUNDS_A_ROW]
         persons = _as_json({sound: by_sound[sound] for sound in some})
         rows.append((_LAST if some[-1] == sounds[-1] else some[-1], persons))
@@ -41,6 +40,16 @@ async def add(tx: Transaction, packed: Packed, *, seq: int) -> None:
 async def messages(tx: Transaction, *, most: int) -> list[int]:
     """Return the messages whose patients are stored, oldest first."""
     return [row["seq"] for row in await tx.rows("unread.messages", most=most)]
+
+
+async def inner_rows(tx: Transaction, *, after: int, upto: int) -> list[tuple[int, int]]:
+    """Return message and sound of each row that may be deleted while its message still counts as unread."""
+    return [(seq, sound) for seq, sound in await tx.rows("unread.inner_rows", after=after, upto=upto)]
+
+
+async def drop_rows(tx: Transaction, rows: Sequence[tuple[int, int]]) -> None:
+    """Delete rows. A search must find their patients among the written forms by now."""
+    await tx.insert_all("unread.drop_row", rows)
 
 
 async def of_sound(tx: Transaction, seqs: Collection[int], sound: int) -> list[Written]:

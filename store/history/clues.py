@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from store.contract import Row, Transaction
+from store.reviews.spans import Span
 
 
 class Clue(NamedTuple):
@@ -19,7 +20,12 @@ class Clue(NamedTuple):
 
 async def records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return the active records that some messages brought."""
-    return await tx.rows("clues.records", after=after, upto=upto)
+    return await records_in(tx, Span.of_messages(after, upto))
+
+
+async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
+    """Return the active records of a span."""
+    return await tx.rows("clues.records", **span.parameters)
 
 
 async def add(tx: Transaction, found: Iterable[Clue]) -> None:

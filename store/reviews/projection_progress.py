@@ -18,6 +18,7 @@ from datetime import datetime
 
 from store.contract import Row, Transaction, as_text
 from store.reviews.reviews import Review, review_from_row
+from store.reviews.spans import Span
 from store.reviews.treatments import RecordKey
 
 
@@ -80,8 +81,13 @@ async def horizon(tx: Transaction) -> Horizon:
 
 async def page(tx: Transaction, *, after: int, upto: int, most: int) -> Page:
     """Return what the next messages changed: about ``most`` records, but always whole messages."""
-    last = await page_end(tx, after=after, upto=upto, most=most)
-    records = await tx.rows("stream.changed", after=after, upto=last)
+    return await page_of(tx, Span.of_messages(after, await page_end(tx, after=after, upto=upto, most=most)))
+
+
+async def page_of(tx: Transaction, span: Span) -> Page:
+    """Return the records that a span changed, and the reviews of the messages that it completes."""
+    after, last = span.start.seq - 1, span.upto
+    records = await tx.rows("stream.changed", **span.parameters)
     found = [review_from_row(row) for row in await tx.rows("stream.reviews", after=after, upto=last)]
     late = await tx.rows("stream.without_effect", after=after, upto=last)
     return Page(last, records, found, [row["seq"] for row in late])

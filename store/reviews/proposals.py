@@ -13,6 +13,7 @@ from store.fields import read
 from store.paging import paged
 from store.reviews import patients
 from store.reviews.patients import Decision
+from store.reviews.spans import Span
 
 State = Literal["open", "merged", "declined", "told_apart", "ended"]
 _KEY_DIGITS: Final = 32
@@ -151,7 +152,12 @@ async def pass_to(tx: Transaction, upto: int) -> None:
 
 async def shared_prescriptions(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return prescriptions of some messages that stand under two names or birth dates."""
-    return await tx.rows("proposals.shared_prescriptions", after=after, upto=upto)
+    return await shared_prescriptions_in(tx, Span.of_messages(after, upto))
+
+
+async def shared_prescriptions_in(tx: Transaction, span: Span) -> Sequence[Row]:
+    """Return prescriptions of a span that stand under two names or birth dates."""
+    return await tx.rows("proposals.shared_prescriptions", **span.parameters)
 
 
 def _values(decision: Decision) -> dict[str, str]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from store.contract import Row, Transaction, Value
+from store.reviews.spans import Span
 from store.reviews.treatments import month_of
 
 _RECORD: Final = ("dispenser", "prescription_number", "filled_on", "fill_number", "quantity", "partial_fill")
@@ -26,7 +27,12 @@ async def pass_to(tx: Transaction, upto: int, *, is_last: bool) -> None:
 
 async def records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return the records that some messages brought or replaced."""
-    return await tx.rows("rekeying.records", after=after, upto=upto)
+    return await records_in(tx, Span.of_messages(after, upto))
+
+
+async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
+    """Return the records that a span brought or replaced."""
+    return await tx.rows("rekeying.records", **span.parameters)
 
 
 async def note_animal(tx: Transaction, row: Row) -> bool:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from store.contract import Transaction
 
 RecordKey = tuple[str, str, str, int, str, int]
+_Missed = tuple[str, str, str]  # date written, prescriber and patient
 
 
 @lru_cache(maxsize=1024)
@@ -114,6 +115,17 @@ async def drop_month(tx: Transaction, month: int) -> None:
     await tx.run("treatments.drop_month", month=month)
 
 
+async def month_page(tx: Transaction, month: int, *, after: str, limit: int) -> dict[str, bool]:
+    """Return the patients of the next ``limit`` records of a month in order, and whether each has treatments."""
+    rows = await tx.rows("treatments.month_page", month=month, after=after, limit=limit)
+    return {patient_key: bool(is_treated) for patient_key, is_treated in rows}
+
+
+async def drop_page(tx: Transaction, month: int, patient_keys: Sequence[str]) -> None:
+    """Delete the records of a month for the patients that ``month_page`` returned."""
+    await tx.run("treatments.drop_page", month=month, first=patient_keys[0], last=patient_keys[-1])
+
+
 async def next_patients(tx: Transaction, *, month: int | None, after: str, most: int) -> list[str]:
     """Return the next patients with treatments; with a month, those who have records in it but no treatments."""
     if month is None:
@@ -190,7 +202,7 @@ async def replace(tx: Transaction, before: Collection[Treatment], after: Collect
             for day in set(was.split()).symmetric_difference(now.split()):
                 (dropped if day in was else added).append((day, *pair))
     if dropped:
-        await tx.run("treatments.drop_missed", missed=json.dumps(sorted(dropped)))
+        await drop_missed(tx, dropped)
     await tx.insert_all("treatments.add_missed", sorted(added))
 
 
@@ -201,6 +213,20 @@ def _missed(courses: Iterable[Treatment]) -> dict[tuple[str, str], str]:
         pair = one.prescriber, one.patient_id
         days[pair] = f"{days.get(pair, '')} {one.missed}"
     return days
+
+
+async def missed_page(tx: Transaction, *, after: _Missed, limit: int) -> dict[_Missed, bool]:
+    """Return the next missed reviews in order, and whether a course lists each."""
+    written_on, prescriber, patient_id = after
+    rows = await tx.rows(
+        "treatments.missed_page", written_on=written_on, prescriber=prescriber, patient_id=patient_id, limit=limit
+    )
+    return {tuple(row[:3]): bool(row["is_founded"]) for row in rows}
+
+
+async def drop_missed(tx: Transaction, missed: Iterable[_Missed]) -> None:
+    """Delete missed reviews."""
+    await tx.run("treatments.drop_missed", missed=json.dumps(sorted(missed)))
 
 
 async def next_missed_day(tx: Transaction, after: str) -> str | None:

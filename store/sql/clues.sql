@@ -1,7 +1,8 @@
 -- name: records
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
     patient_born_on, patient_gender, patient_zip, species, original
-FROM dispensations WHERE seq > :after AND seq <= :upto AND state = 'active'
+FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number) AND state = 'active'
 
 -- name: add
 INSERT INTO patient_clues (clue, holder, zip) VALUES (:clue, :holder, :zip) ON CONFLICT DO NOTHING

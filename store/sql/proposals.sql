@@ -86,6 +86,8 @@ SELECT d.dispenser, d.prescription_number, d.patient_last_name, d.patient_first_
     d.patient_zip, e.patient_last_name, e.patient_first_name, e.patient_born_on, e.patient_gender, e.patient_zip
 FROM dispensations AS d JOIN dispensations AS e
     ON e.dispenser = d.dispenser AND e.prescription_number = d.prescription_number AND e.written_on = d.written_on
-WHERE d.seq > :after AND d.seq <= :upto AND d.state = 'active' AND e.state = 'active' AND d.species <> '02' AND e.species <> '02'
+WHERE (d.seq, d.patient_born_on, d.prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (d.seq, d.patient_born_on, d.prescription_number) < (:to_seq, :to_born_on, :to_number)
+    AND d.state = 'active' AND e.state = 'active' AND d.species <> '02' AND e.species <> '02'
     AND (e.patient_last_name <> d.patient_last_name OR e.patient_first_name <> d.patient_first_name
         OR e.patient_born_on <> d.patient_born_on)

@@ -9,14 +9,16 @@ UPDATE projections SET passed_seq = :upto WHERE name = 'patient_keys'
 UPDATE projections SET rebuild_to = NULL WHERE name = 'patient_keys'
 
 -- name: records
--- The records that some messages brought, and those that they replaced. The projection may still have the replaced ones.
+-- The records that a span brought, and those that it replaced. The projection may still have the replaced ones.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
     patient_born_on, patient_gender, patient_zip, species, original, seq, 1 AS is_present
-FROM dispensations WHERE seq > :after AND seq <= :upto
+FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
 UNION ALL
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name, patient_first_name,
     patient_born_on, patient_gender, patient_zip, species, original, superseded_by_seq, 0
-FROM dispensation_versions WHERE superseded_by_seq > :after AND superseded_by_seq <= :upto
+FROM dispensation_versions WHERE (superseded_by_seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (superseded_by_seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
 
 -- name: note_animal
 -- The text as it was sent stays. Changes 0 rows if the record was revised meanwhile.

@@ -27,7 +27,7 @@ WHERE locktype = 'relation' AND relation = CAST('inbox' AS regclass) AND mode = 
 SELECT seq FROM dispensations WHERE seq > :after AND seq <= :upto ORDER BY seq LIMIT 1 OFFSET :most
 
 -- name: changed
--- The present content of the records that some messages added, revised or voided.
+-- The present content of the records that a span added, revised or voided.
 -- known_as is the patient key of the record's written form, if that form is stored. It may be NULL for unusual spellings.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, patient_last_name,
     patient_first_name, patient_born_on, patient_gender, patient_zip, species, prescriber_dea, prescriber_npi,
@@ -36,7 +36,8 @@ SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial
     WHERE i.born_on = patient_born_on AND i.is_animal = 0 AND i.last_name = upper(patient_last_name)
         AND i.first_name = upper(patient_first_name) AND i.gender = patient_gender AND i.zip = substr(patient_zip, 1, 5)
     LIMIT 1) AS known_as
-FROM dispensations WHERE seq > :after AND seq <= :upto
+FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
 UNION ALL
 SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
     d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species,
@@ -45,7 +46,8 @@ SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantit
 FROM dispensation_versions AS v JOIN dispensations AS d
     ON d.dispenser = v.dispenser AND d.prescription_number = v.prescription_number AND d.filled_on = v.filled_on
     AND d.fill_number = v.fill_number AND d.quantity = v.quantity AND d.partial_fill = v.partial_fill
-WHERE v.superseded_by_seq > :after AND v.superseded_by_seq <= :upto
+WHERE (v.superseded_by_seq, v.patient_born_on, v.prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (v.superseded_by_seq, v.patient_born_on, v.prescription_number) < (:to_seq, :to_born_on, :to_number)
 
 -- name: versions sqlite
 -- The earlier versions of some records.

@@ -21,6 +21,15 @@ WHERE month = :month AND patient_key = :patient_key AND filled_on = :filled_on A
 -- name: drop_month
 DELETE FROM patient_records WHERE month = :month
 
+-- name: month_page
+-- The patients of the next records of a month.
+SELECT patient_key, EXISTS (SELECT 1 FROM treatments WHERE patient_id = r.patient_key) AS is_treated
+FROM (SELECT patient_key FROM patient_records WHERE month = :month AND patient_key > :after ORDER BY patient_key LIMIT :limit) AS r
+GROUP BY patient_key ORDER BY patient_key
+
+-- name: drop_page
+DELETE FROM patient_records WHERE month = :month AND patient_key >= :first AND patient_key <= :last
+
 -- name: mark
 -- Marks a patient, so that it is counted again since a day. The earliest day stays.
 INSERT INTO stale_patients (patient_key, marks, since_on) VALUES (:patient_key, :marks, :since_on)
@@ -126,6 +135,13 @@ DELETE FROM missed_reviews
 WHERE written_on = :written_on AND NOT EXISTS (
     SELECT 1 FROM treatments AS t WHERE t.patient_id = missed_reviews.patient_id
     AND t.prescriber = missed_reviews.prescriber AND t.missed LIKE '%' || missed_reviews.written_on || '%')
+
+-- name: missed_page
+-- The next missed reviews, and whether a course lists them.
+SELECT written_on, prescriber, patient_id, EXISTS (SELECT 1 FROM treatments AS t WHERE t.patient_id = m.patient_id
+    AND t.prescriber = m.prescriber AND t.missed LIKE '%' || m.written_on || '%') AS is_founded
+FROM missed_reviews AS m WHERE (written_on, prescriber, patient_id) > (:written_on, :prescriber, :patient_id)
+ORDER BY written_on, prescriber, patient_id LIMIT :limit
 
 -- name: due sqlite
 -- Rule 55: the reviews of each prescriber that are due up to a day, overdue, and reminded of today.

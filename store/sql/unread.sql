@@ -16,6 +16,13 @@ CROSS JOIN LATERAL (SELECT persons FROM unread_persons WHERE seq = CAST(m.value 
     ORDER BY upto_sound LIMIT 1) AS p
 WHERE p.persons LIKE :pattern
 
+-- name: inner_rows
+-- All rows of some messages but the last of each, which says that the message is unread.
+SELECT seq, upto_sound FROM unread_persons WHERE seq > :after AND seq <= :upto AND upto_sound < 2147483647
+
+-- name: drop_row
+DELETE FROM unread_persons WHERE seq = :seq AND upto_sound = :upto_sound
+
 -- name: forget_read
 -- Deletes the patients of the messages that the projection has read.
 DELETE FROM unread_persons WHERE seq IN (

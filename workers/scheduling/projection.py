@@ -10,14 +10,14 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from functools import partial
 from typing import NamedTuple
 
 from handlers.context import Programme
-from handlers.history.duplicates import compare_new, write_comparison
+from handlers.history.duplicates import compare_new, writes_of
 from handlers.reviews.backlog import Backlog
 from handlers.reviews.projection import (
     count_marked,
@@ -27,19 +27,21 @@ from handlers.reviews.projection import (
     write_changed,
     write_new,
 )
-from handlers.reviews.rekeying import find_moves, write_moves
-from store.background import off_the_loop
+from handlers.reviews.rekeying import next_moves, write_moves
 from store.contract import Conflict, Store, Transaction
+from store.dispensing import unread_persons
 from store.history import identities
-from store.reviews import projection_progress, rekeying, treatments
+from store.reviews import projection_progress, rekeying, spans, treatments
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.reviews import Review
+from store.reviews.spans import Position
 from store.reviews.treatments import PatientRecord
 
-_PAGE_RECORDS = 2000  # Read at once, in whole messages.
+_PAGE_RECORDS = 2000  # Rows that are read or deleted at once.
 _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limits memory.
 _PATIENTS = 200  # Marked patients that are counted at once.
 _MARKS = 2000  # Patients that are marked in one transaction.
+_UNREAD_ROWS = 500  # Rows of unread patients that are deleted at once. Each nearly fills a page of the database.
 _PAUSE_FACTOR = 9  # While messages arrive, the search for duplicates gets a tenth of the time. Nobody waits for it.
 
 
@@ -110,13 +112,13 @@ class TreatmentsProjection:
         if not await self._holds_lease():
             return 0
         self._turn, upto = state.progress.turn, max(self._safe_seq, after)
-        moves = await self.store.read(partial(find_moves, after=after, upto=upto))
+        moves = await self.store.read(partial(next_moves, upto=upto))
         is_last = moves.upto == upto and self._safe_seq > 0
         try:
             await self._write(partial(write_moves, moves=moves, is_last=is_last, now=self.clock()))
         except Conflict:  # Another process does the work.
             return 0
-        return int(is_last or moves.upto > after)
+        return int(is_last or upto > after)
 
     def _today(self) -> date:
         return self.programme.policy.local_date(self.clock())
@@ -174,18 +176,35 @@ class TreatmentsProjection:
         if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
             await self._write(partial(projection_progress.begin_to, upto=backlog.upto))
         await self._apply(backlog, is_rebuild=is_rebuild, may_exist=progress.begun_seq > progress.passed_seq)
+        await self._drop_unread(progress.passed_seq, backlog)
         await self._write(lambda tx: projection_progress.pass_to(tx, backlog.upto, late=backlog.late))
 
     async def _read_late(self, seq: int) -> None:
-        await self._apply(await self._read(seq - 1, seq), is_rebuild=False, may_exist=True)
+        backlog = await self._read(seq - 1, seq)
+        await self._apply(backlog, is_rebuild=False, may_exist=True)
+        await self._drop_unread(seq - 1, backlog)
         await self._write(lambda tx: projection_progress.forget_late(tx, seq))
 
     async def _read(self, after: int, upto: int) -> Backlog:
-        backlog = Backlog(after)
-        while backlog.upto < upto and len(backlog) < _BACKLOG_MAX:
-            next_page = partial(projection_progress.page, after=backlog.upto, upto=upto, most=_PAGE_RECORDS)
-            await off_the_loop(partial(backlog.add, await self.store.read(next_page)))
+        """Read whole messages, one span at a time."""
+        backlog, start = Backlog(after), Position(after + 1)
+        while backlog.upto < upto:
+            span = await self.store.read(partial(spans.next_span, start=start, upto=upto, limit=_PAGE_RECORDS))
+            backlog.add(await self.store.read(partial(projection_progress.page_of, span=span)))
+            start = span.end
+            if len(backlog) >= _BACKLOG_MAX:  # Only finish the message that is begun.
+                upto = span.upto if start == Position(start.seq) else start.seq
         return backlog
+
+    async def _drop_unread(self, after: int, backlog: Backlog) -> None:
+        """Delete most unread patients of a large backlog that is applied. The transaction that passes it deletes the rest."""
+        if len(backlog) <= _UNREAD_ROWS:
+            return
+        found = await self.store.read(partial(unread_persons.inner_rows, after=after, upto=backlog.upto))
+        late = set(backlog.late)  # These may have taken effect since they were read.
+        rows = [(seq, sound) for seq, sound in found if seq not in late]
+        for start in range(_UNREAD_ROWS, len(rows), _UNREAD_ROWS):
+            await self._write(partial(unread_persons.drop_rows, rows=rows[start : start + _UNREAD_ROWS]))
 
     async def _apply(self, backlog: Backlog, *, is_rebuild: bool, may_exist: bool) -> None:
         """Apply what was read. A rebuild only stores the records. Their patients are counted when all records are there."""
@@ -214,7 +233,8 @@ class TreatmentsProjection:
             return 0
         self._turn = state.progress.turn
         try:
-            await self._write(partial(write_comparison, result=result, now=self.clock()))
+            for unit in writes_of(result, now=self.clock()):
+                await self._write(unit)
         except Conflict:  # Another process does the work.
             return 0
         if (await self.store.read(projection_progress.horizon)).seq > state.horizon.seq:
@@ -223,27 +243,34 @@ class TreatmentsProjection:
 
     async def _mark_everybody(self, numbers: str) -> None:
         """Mark all patients, some at a time. The policy's numbers come last, so that a process that dies begins again."""
-        for month in (None, *await self.store.read(treatments.months)):
-            keys = [""]
-            while keys:
-                keys = await self.store.read(
-                    partial(treatments.next_patients, month=month, after=keys[-1], most=_MARKS)
-                )
-                if keys:
-                    await self._write(partial(treatments.mark, patient_keys=keys))
+        keys = [""]
+        while keys := await self.store.read(partial(treatments.next_patients, month=None, after=keys[-1], most=_MARKS)):
+            await self._write(partial(treatments.mark, patient_keys=keys))
+        async for _, page in self._month_pages(_MARKS):
+            if untreated := [key for key, is_treated in page.items() if not is_treated]:
+                await self._write(partial(treatments.mark, patient_keys=untreated))
         await self._write(partial(_finish, numbers=numbers))
 
     async def _drop_records(self) -> None:
-        """Delete the records of before the rebuild, one month after the other, so that no writer waits for long."""
+        """Delete the records of before the rebuild."""
+        async for month, page in self._month_pages(_PAGE_RECORDS):
+            await self._write(partial(treatments.drop_page, month=month, patient_keys=list(page)))
+
+    async def _month_pages(self, limit: int) -> AsyncIterator[tuple[int, dict[str, bool]]]:
+        """Yield a month and the patients of its next records, for all records."""
         for month in await self.store.read(treatments.months):
-            await self._write(partial(treatments.drop_month, month=month))
+            after = ""
+            while page := await self.store.read(partial(treatments.month_page, month=month, after=after, limit=limit)):
+                yield month, page
+                after = next(reversed(page))
 
     async def _drop_unfounded(self) -> None:
-        """Delete missed reviews that have no course, one day after the other."""
-        day: str | None = ""
-        while day is not None:
-            await self._write(partial(treatments.drop_unfounded, day=day))
-            day = await self.store.read(partial(treatments.next_missed_day, after=day))
+        """Delete missed reviews that have no course."""
+        after = ("", "", "")
+        while page := await self.store.read(partial(treatments.missed_page, after=after, limit=_PAGE_RECORDS)):
+            if unfounded := [missed for missed, is_founded in page.items() if not is_founded]:
+                await self._write(partial(treatments.drop_missed, missed=unfounded))
+            after = next(reversed(page))
 
     async def _count_marked(self) -> int:
         """Count some marked patients; return how many."""
