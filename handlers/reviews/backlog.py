@@ -20,7 +20,8 @@ from store.reviews.treatments import PatientRecord, RecordKey
 
 T = TypeVar("T")
 _SLICE_MIN = 500  # Rows in one transaction. On SQLite, histories wait for it.
-_SLICE_MAX = 1000  # This holds the write lock for about 50 ms.
+_SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
+_FORMS_MAX = 2500  # A written form takes less than half the time of a record.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
 
 
@@ -56,12 +57,12 @@ class Backlog:
 
     def identities(self) -> Iterator[list[IdentityRow]]:
         """Yield the written forms of patients that may be new, for one transaction at a time."""
-        for some in _slices(self._written):
+        for some in _slices(self._written, _FORMS_MAX):
             yield [marshal.loads(one) for one in some]  # noqa: S302 - packed by ``add``
 
     def new(self) -> Iterator[tuple[list[PatientRecord], list[Review]]]:
         """Yield the new records and reviews, for one transaction at a time."""
-        for some in _slices(self._new):
+        for some in _slices(self._new, _SLICE_MAX):
             records = [PatientRecord._make(marshal.loads(one)) for one in some if isinstance(one, bytes)]  # noqa: S302 - packed by ``add``
             yield records, [one for one in some if not isinstance(one, bytes)]
 
@@ -72,9 +73,9 @@ class Backlog:
             yield {key: self._changed[key] for key in keys[start : start + _SLICE_MIN]}
 
 
-def _slices(items: list[tuple[str, T]]) -> Iterator[list[T]]:
+def _slices(items: list[tuple[str, T]], size_max: int) -> Iterator[list[T]]:
     """Yield the values in the order of their keys."""
     items.sort(key=itemgetter(0))
-    size = min(max(len(items) // _SLICES, _SLICE_MIN), _SLICE_MAX)
+    size = min(max(len(items) // _SLICES, _SLICE_MIN), size_max)
     for start in range(0, len(items), size):
         yield [value for _, value in items[start : start + size]]

@@ -48,13 +48,15 @@ async def next_span(tx: Transaction, start: Position, *, upto: int, limit: int) 
     """
     if start.seq > upto:
         return Span(start, start)
-    row = await tx.row("spans.end", **start._asdict(), upto=upto, skipped=limit - 1)
-    if row is None:
-        return Span(start, Position(upto + 1))
-    seq, born_on, number = row
+    row = await tx.row("spans.end", seq=start.seq, born_on=start.born_on, upto=upto, limit=limit)
+    seq, born_on = (upto + 1, "") if row is None else row
     if seq != start.seq:
         return Span(start, Position(seq))
-    return Span(start, Position(seq, born_on, number if born_on == start.born_on else ""))
+    if born_on != start.born_on:
+        return Span(start, Position(seq, born_on))
+    if row := await tx.row("spans.end_in_birth_date", **start._asdict(), skipped=limit - 1):
+        return Span(start, Position(seq, born_on, row["prescription_number"]))
+    return Span(start, Position(seq, born_on + "0"))  # This sorts between the birth date and the next one.
 
 
 async def position(tx: Transaction, job: _Job) -> Position:

@@ -7,7 +7,7 @@ NARROW = {
     "one patient": "also_key from_patient_id other_id patient_id patient_key clue",
     "one pharmacy, gateway or agency": "agency_key dispenser dispenser_submitters.sender open_errors.sender submissions.sender",
     "one message, file, case or other record": "case_no file_name message_id no object record request_id seq ticket_no "
-    "transaction_control waits_for",
+    "superseded_by_seq transaction_control waits_for",
     "people who may be the patient who is searched for": "born_on last_sound sounds",
 }
 """Columns that select the rows of one owner. An index that is searched by one of them reads nobody else's rows."""
@@ -55,7 +55,8 @@ JOBS = {
     "an operator's import": "invitations.count_in_line",
     "the relay": "deferred.lease deferred.overdue deferred.postpone",
     "the projection": "clues.records proposals.shared_prescriptions rekeying.records stream.changed stream.late stream.reviews "
-    "stream.without_effect treatments.drop_month treatments.drop_unfounded treatments.next_untreated unread.forget_read",
+    "stream.without_effect treatments.drop_month treatments.drop_page treatments.drop_unfounded treatments.next_untreated "
+    "unread.forget_read unread.inner_rows",
     "sweeps": "accounts.passwords_expiring alerts.noticed credentials.lapsed_unnoticed credentials.lapsing_on "
     "credentials.unregistered dead_letters.unauthorised delegates.rosters_unconfirmed dispensers.behind invitations.count_on "
     "invitations.forget_waiting invitations.in_line invitations.line_up invitations.waiting standing.over "

@@ -9,6 +9,7 @@ from handlers.outcomes import Done
 from handlers.patient_keys import Person, part_of, patient_key
 from messages.history import HistoryCopyRequested
 from messages.patient import PatientMerged, PatientToldApart
+from messages.review import ReviewRecorded
 from store.history import fills
 from store.reviews import projection_progress
 from tests.conformance.history.test_history_roles import PASSPORT
@@ -188,3 +189,19 @@ async def test_the_same_or_a_similar_birth_date_is_found_among_any_number_of_unr
     assert numbers(await ask(office)) == of(own)
     await send_file(office, [new := fill_of(*alias)])
     assert numbers(await ask(office)) == of(own, new)
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+async def test_a_review_sees_the_unread_fills_under_a_merged_birth_date(office, is_merged):
+    await send_file(office, [fill_of(*UNLIKE)])
+    if is_merged:
+        await merge(office, key_of(ROBIN), key_of(UNLIKE))
+    facts = {
+        "last_name": "Alder",
+        "first_name": "Robin",
+        "date_of_birth": date(1980, 3, 4),
+        "gender": "F",
+        "zip": "06103",
+    }
+    outcome = await office.send(ReviewRecorded(reviewer="ADA", patient={"facts": facts}, reviewed_at=NOW))
+    assert (outcome.code == "no_fills_yet") != is_merged
