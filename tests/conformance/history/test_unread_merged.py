@@ -61,6 +61,18 @@ async def ask(office, person=ROBIN, **fields):
     return await office.ask("ADA", person[1], person[0], person[2], **fields)
 
 
+async def review_robin(office):
+    facts = {
+        "last_name": "Alder",
+        "first_name": "Robin",
+        "date_of_birth": date(1980, 3, 4),
+        "gender": "F",
+        "zip": "06103",
+    }
+    outcome = await office.send(ReviewRecorded(reviewer="ADA", patient={"facts": facts}, reviewed_at=NOW))
+    return outcome.code
+
+
 def numbers(answer):
     """Return the prescriptions of a report that claims to have all."""
     assert answer.report.complete_to == answer.report.made_at
@@ -196,12 +208,11 @@ async def test_a_review_sees_the_unread_fills_under_a_merged_birth_date(office, 
     await send_file(office, [fill_of(*UNLIKE)])
     if is_merged:
         await merge(office, key_of(ROBIN), key_of(UNLIKE))
-    facts = {
-        "last_name": "Alder",
-        "first_name": "Robin",
-        "date_of_birth": date(1980, 3, 4),
-        "gender": "F",
-        "zip": "06103",
-    }
-    outcome = await office.send(ReviewRecorded(reviewer="ADA", patient={"facts": facts}, reviewed_at=NOW))
-    assert (outcome.code == "no_fills_yet") != is_merged
+    assert (await review_robin(office) == "no_fills_yet") != is_merged
+
+
+async def test_among_too_many_unread_records_a_review_never_says_that_there_is_no_fill(office, monkeypatch):
+    monkeypatch.setattr(fills, "UNREAD_MAX", 1)
+    await send_file(office, [fill_of(*THIRD), fill_of(*UNLIKE)])
+    await merge(office, key_of(ROBIN), key_of(UNLIKE))
+    assert await review_robin(office) != "no_fills_yet"
