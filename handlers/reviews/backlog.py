@@ -13,7 +13,6 @@ from typing import TypeVar
 
 from handlers.names import sounds_of
 from handlers.reviews.projection import identity_in, record_in
-from store.background import giving_way
 from store.history.identities import IdentityRow
 from store.reviews.projection_progress import Page
 from store.reviews.reviews import Review
@@ -21,7 +20,8 @@ from store.reviews.treatments import PatientRecord, RecordKey
 
 T = TypeVar("T")
 _SLICE_MIN = 500  # Rows in one transaction. On SQLite, histories wait for it.
-_SLICE_MAX = 4000  # This takes about as long as storing a file of 5,000 records.
+_SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
+_FORMS_MAX = 2500  # A written form takes less than half the time of a record.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
 
 
@@ -41,11 +41,11 @@ class Backlog:
         return len(self._new) + len(self._changed)
 
     def add(self, page: Page) -> None:
-        """Add the next messages."""
+        """Add the next page."""
         self.upto = page.upto
         self.late += page.late
         self._new += [(one.patient_key, one) for one in page.reviews]
-        for row in giving_way(page.records):
+        for row in page.records:
             record, (state, revision, known_as) = record_in(row), row[-3:]
             if revision > 1:
                 self._changed[record.key] = record if state == "active" else None
@@ -57,12 +57,12 @@ class Backlog:
 
     def identities(self) -> Iterator[list[IdentityRow]]:
         """Yield the written forms of patients that may be new, for one transaction at a time."""
-        for some in _slices(self._written):
+        for some in _slices(self._written, _FORMS_MAX):
             yield [marshal.loads(one) for one in some]  # noqa: S302 - packed by ``add``
 
     def new(self) -> Iterator[tuple[list[PatientRecord], list[Review]]]:
         """Yield the new records and reviews, for one transaction at a time."""
-        for some in _slices(self._new):
+        for some in _slices(self._new, _SLICE_MAX):
             records = [PatientRecord._make(marshal.loads(one)) for one in some if isinstance(one, bytes)]  # noqa: S302 - packed by ``add``
             yield records, [one for one in some if not isinstance(one, bytes)]
 
@@ -73,9 +73,9 @@ class Backlog:
             yield {key: self._changed[key] for key in keys[start : start + _SLICE_MIN]}
 
 
-def _slices(items: list[tuple[str, T]]) -> Iterator[list[T]]:
+def _slices(items: list[tuple[str, T]], size_max: int) -> Iterator[list[T]]:
     """Yield the values in the order of their keys."""
     items.sort(key=itemgetter(0))
-    size = min(max(len(items) // _SLICES, _SLICE_MIN), _SLICE_MAX)
+    size = min(max(len(items) // _SLICES, _SLICE_MIN), size_max)
     for start in range(0, len(items), size):
         yield [value for _, value in items[start : start + size]]

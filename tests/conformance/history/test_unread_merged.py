@@ -9,6 +9,7 @@ from handlers.outcomes import Done
 from handlers.patient_keys import Person, part_of, patient_key
 from messages.history import HistoryCopyRequested
 from messages.patient import PatientMerged, PatientToldApart
+from messages.review import ReviewRecorded
 from store.history import fills
 from store.reviews import projection_progress
 from tests.conformance.history.test_history_roles import PASSPORT
@@ -58,6 +59,18 @@ async def begin_rebuild(office):
 
 async def ask(office, person=ROBIN, **fields):
     return await office.ask("ADA", person[1], person[0], person[2], **fields)
+
+
+async def review_robin(office):
+    facts = {
+        "last_name": "Alder",
+        "first_name": "Robin",
+        "date_of_birth": date(1980, 3, 4),
+        "gender": "F",
+        "zip": "06103",
+    }
+    outcome = await office.send(ReviewRecorded(reviewer="ADA", patient={"facts": facts}, reviewed_at=NOW))
+    return outcome.code
 
 
 def numbers(answer):
@@ -188,3 +201,18 @@ async def test_the_same_or_a_similar_birth_date_is_found_among_any_number_of_unr
     assert numbers(await ask(office)) == of(own)
     await send_file(office, [new := fill_of(*alias)])
     assert numbers(await ask(office)) == of(own, new)
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+async def test_a_review_sees_the_unread_fills_under_a_merged_birth_date(office, is_merged):
+    await send_file(office, [fill_of(*UNLIKE)])
+    if is_merged:
+        await merge(office, key_of(ROBIN), key_of(UNLIKE))
+    assert (await review_robin(office) == "no_fills_yet") != is_merged
+
+
+async def test_among_too_many_unread_records_a_review_never_says_that_there_is_no_fill(office, monkeypatch):
+    monkeypatch.setattr(fills, "UNREAD_MAX", 1)
+    await send_file(office, [fill_of(*THIRD), fill_of(*UNLIKE)])
+    await merge(office, key_of(ROBIN), key_of(UNLIKE))
+    assert await review_robin(office) != "no_fills_yet"
