@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import date, datetime, timedelta
+from typing import TypeVar
 
 from handlers.policy import Policy
+
+K = TypeVar("K")
 
 
 def is_business_day(day: date, policy: Policy) -> bool:
@@ -75,3 +79,12 @@ def span(length: timedelta) -> str:
 def counted(number: int, thing: str, things: str = "") -> str:
     """Return a number with its noun: ``1 attempt``, ``2 attempts``."""
     return f"{number:,} {thing if number == 1 else things or f'{thing}s'}"
+
+
+def earliest_days(days: Iterable[tuple[K, str]]) -> dict[K, str]:
+    """Return the first day of each key."""
+    first: dict[K, str] = {}
+    for key, day in days:
+        if day < first.setdefault(key, day):
+            first[key] = day
+    return first

@@ -350,7 +350,7 @@ def kinds() -> Mapping[str, type[Message]]:
     """Return the class of each kind. A new class in a module of this package is found without further entry."""
     found: dict[str, type[Message]] = {}
     for module in pkgutil.iter_modules(messages.__path__, "messages."):
-        if module.ispkg:
+        if module.ispkg or module.name.startswith("messages._"):
             continue
         for value in vars(importlib.import_module(module.name)).values():
             if (

@@ -8,8 +8,8 @@ from typing import Final
 from handlers.history.clues import clues_of, number_clues, phone_of
 from handlers.history.matching import Names, street_of
 from handlers.names import sounds_of
+from handlers.patients.written_forms import identity_in
 from handlers.reviews.namesakes import Entry, contradictions, differing
-from handlers.reviews.projection import identity_in
 from store.contract import Transaction
 from store.history import clues, identities
 from store.history.identities import Identity

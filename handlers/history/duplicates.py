@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Final
 
+from handlers.dispensing.originals import read_original
 from handlers.history.clues import Form, Noticed, notice
 from handlers.history.matching import evidence, street_of
-from handlers.history.originals import read_original
 from handlers.history.search import persons_of
 from handlers.names import sound_of, sounds_of
 from handlers.patient_keys import Person, patient_key
-from handlers.reviews.projection import identity_in
+from handlers.patients.written_forms import identity_in
 from store.contract import Transaction
 from store.history import clues, fills, identities
 from store.history.identities import Identity

@@ -8,7 +8,7 @@ from functools import lru_cache
 from itertools import groupby
 
 from handlers.dispensing.deadlines import owed_after
-from handlers.history.originals import Original
+from handlers.dispensing.originals import Original
 from handlers.history.supplies import Dispensed
 from handlers.names import repaired
 from handlers.patient_keys import Person

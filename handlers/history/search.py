@@ -25,6 +25,7 @@ from handlers.history.matching import (
 )
 from handlers.names import generation_of, repaired, sounds_of
 from handlers.patient_keys import KEY_DIGITS, Person, part_of, short_zip
+from handlers.patients.written_forms import identity_in, identity_of
 from handlers.reviews.namesakes import (
     Entry,
     animal_in,
@@ -35,7 +36,6 @@ from handlers.reviews.namesakes import (
     middle_words,
 )
 from handlers.reviews.persons import Known, entries_of, known_with
-from handlers.reviews.projection import identity_in, identity_of
 from handlers.reviews.unread_records import Unread
 from messages.history import Animal, Criteria
 from messages.history_report import ListedPerson

@@ -9,9 +9,10 @@ from typing import Final
 
 from handlers.dispensing.originals import Original, read_original
 from handlers.outcomes import Refuse
+from handlers.patients.written_forms import identity_in
 from handlers.policy import Policy
 from handlers.reviews.persons import owned_by
-from handlers.reviews.projection import identity_in, record_in
+from handlers.reviews.projection import record_in
 from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus

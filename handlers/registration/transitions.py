@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from types import MappingProxyType
 
-from handlers.administrators import check_administrator
 from handlers.context import AnyContext
 from handlers.outcomes import Defer, Refuse
 from handlers.registration import notices
 from handlers.registration.states import STEPS, WAITS_ON_PROGRAMME, Facts, Verdict, missing, state_of
+from handlers.rights.staff import check_administrator
 from handlers.roles import Role
 from messages.message import normalise_address
 from store.accounts import delegates, sessions

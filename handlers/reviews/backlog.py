@@ -12,7 +12,8 @@ from operator import itemgetter
 from typing import TypeVar
 
 from handlers.names import sounds_of
-from handlers.reviews.projection import identity_in, record_in
+from handlers.patients.written_forms import identity_in
+from handlers.reviews.projection import record_in
 from store.background import giving_way
 from store.history.identities import IdentityRow
 from store.reviews.projection_progress import Page

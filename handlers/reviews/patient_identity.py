@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 
+from handlers.dates import earliest_days
 from handlers.names import name_words, sound_of, sounds_of
 from handlers.outcomes import Refuse
 from handlers.patient_keys import (
@@ -24,7 +25,6 @@ from handlers.patient_keys import (
     use_secret,
 )
 from handlers.reviews.namesakes import Entry, entries_in, evidence_of_namesakes, namesakes
-from handlers.reviews.treatments import earliest_days
 from messages.patient import IdentifyingFacts, NamedPatient
 from store.contract import Row, Transaction
 from store.history import fills

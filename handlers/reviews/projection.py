@@ -15,16 +15,15 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 
-from handlers.names import repaired
-from handlers.patient_keys import Person, is_animal, patient_key, short_zip
+from handlers.dates import earliest_days
+from handlers.patient_keys import Person, is_animal, patient_key
 from handlers.policy import Policy
 from handlers.reviews.clinical_alerts import switched_on
 from handlers.reviews.crossings import crossings_of, rules_of
 from handlers.reviews.patient_identity import concerned_by
 from handlers.reviews.schedules import Supplied, with_schedules
-from handlers.reviews.treatments import course_of, earliest_days, join, plus, with_reviews
+from handlers.reviews.treatments import course_of, join, plus, with_reviews
 from store.contract import Row, Transaction
-from store.history.identities import Identity
 from store.reviews import alerts, patients, projection_progress, reviews, treatments
 from store.reviews.alerts import Crossing
 from store.reviews.reviews import Review
@@ -90,27 +89,6 @@ def record_in(row: Row) -> PatientRecord:
         days_supply,
         ingredients or product_id,
         int(_EXEMPT not in marks and not is_animal(species)),
-    )
-
-
-def identity_in(row: Row, key: str = "") -> Identity:
-    """Return the written form of the patient in a stored record. The row begins as in ``record_in``.
-
-    Pass the patient key if it is known. That saves time.
-    """
-    return identity_of(Person(*row[6:12]), key)
-
-
-def identity_of(person: Person, key: str = "") -> Identity:
-    """Return the written form of a patient."""
-    return Identity(
-        person.born_on,
-        int(is_animal(person.species)),
-        " ".join(repaired(person.last_name).upper().split()),
-        " ".join(repaired(person.first_name).upper().split()),
-        person.gender,
-        short_zip(person.zip),
-        key or patient_key(person),
     )
 
 

@@ -14,8 +14,8 @@ from typing import Final
 from handlers.dispensing.originals import read_original
 from handlers.names import repaired, sounds_of, surname
 from handlers.patient_keys import Person, former_key, is_animal, part_of, patient_key
+from handlers.patients.written_forms import identity_of
 from handlers.reviews.namesakes import animal_in
-from handlers.reviews.projection import identity_of
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
 from store.history import identities

@@ -10,12 +10,11 @@ from collections.abc import Collection, Iterable
 from datetime import date, timedelta
 from functools import lru_cache
 from operator import attrgetter
-from typing import Final, TypeVar
+from typing import Final
 
 from handlers.policy import Policy
 from store.reviews.treatments import PatientRecord, Treatment
 
-K = TypeVar("K")
 SCHEDULES: Final = frozenset({"II", "III", "IV", "V"})
 """The schedules that raise duties."""
 
@@ -33,15 +32,6 @@ def plus(day: str, days: int) -> str:
     """
     ordinal = date.fromisoformat(day).toordinal() + days
     return date.fromordinal(min(max(ordinal, date.min.toordinal()), date.max.toordinal())).isoformat()
-
-
-def earliest_days(days: Iterable[tuple[K, str]]) -> dict[K, str]:
-    """Return the first day of each key."""
-    first: dict[K, str] = {}
-    for key, day in days:
-        if day < first.setdefault(key, day):
-            first[key] = day
-    return first
 
 
 def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Policy) -> Treatment:

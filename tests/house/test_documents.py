@@ -12,11 +12,11 @@ import pytest
 
 from docs.generate import TABLES, outdated
 from handlers.needs import HELP
+from messages.problems import problems
 from tests.house.test_tree import ROOT, committed
 from workers.cli.commands import COMMANDS
 from workers.settings.descriptions import fields
 from workers.web.console.app import ROUTES
-from workers.web.guide.problems import problems
 
 README, RULES = ROOT / "README.md", ROOT / "docs/rules.md"
 WITHOUT_TEST = set()

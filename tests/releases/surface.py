@@ -22,6 +22,7 @@ from starlette.routing import Mount
 from handlers.needs import HELP
 from handlers.policy import Policy
 from handlers.sweeps import sweeps
+from messages._moved import MOVED
 from messages.codec import Limits
 from messages.errors import Permanent
 from messages.events import events
@@ -143,13 +144,14 @@ def _facts(owner, facts):
 
 
 def _client():
-    """Yield import paths and signatures. A name that moves stays in ``__all__`` of its old module."""
+    """Yield import paths and signatures. A name that has moved counts for its old module too."""
     for place in {*CLIENT, *(model.__module__ for model in kinds().values())}:
         path, _, only = place.partition(":")
         module = import_module(path)
         members = inspect.getmembers(module, lambda one: inspect.isclass(one) or inspect.isfunction(one))
         own = [name for name, one in members if one.__module__ == path]
-        for name in [only] if only else {*own, *getattr(module, "__all__", ())}:
+        moved = [old.partition(":")[2] for old in MOVED if old.startswith(f"{path}:")]
+        for name in [only] if only else {*own, *moved, *vars(module).get("__all__", ())}:
             if not name.startswith("_"):
                 yield from _python(f"python {path}.{name}", getattr(module, name))
 

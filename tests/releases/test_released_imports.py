@@ -16,4 +16,4 @@ def exists(path):
 def test_released_imports_keep_working():
     paths = [f"{module}:{name}" for module, *names in map(str.split, lines("imports.txt")) for name in names]
     assert "workers.client:Publisher.ask" in paths
-    assert sorted(path for path in paths if not exists(path)) == [], "Leave the old name where it was, as an alias."
+    assert sorted(path for path in paths if not exists(path)) == [], "Add the old path to messages/_moved.py."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from handlers.history.originals import read_original
+from handlers.dispensing.originals import read_original
 from tests.helpers.records import record
 
 PAT = "PAT*******DSP*ROBIN****1 DSP*APT 2*HARTFORD*CT*06103**19800101*F"
