@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 
-from store.long_reads import _reads_long
+from store.long_reads import long_reads
 
 QUIET_SECONDS = 0.003
 """The steps of one request follow each other within this time. A writer in another process tries the lock more often."""
@@ -26,11 +26,11 @@ _is_bulk = ContextVar("is_bulk", default=False)
 @contextmanager
 def bulk_work(*, reads_long: bool = False) -> Iterator[None]:
     """Mark what this task does, and the tasks that it creates. With ``reads_long``, its reads do not delay those of messages."""
-    bulk, long = _is_bulk.set(True), _reads_long.set(reads_long)
+    bulk = _is_bulk.set(True)
     try:
-        yield
+        with long_reads(reads_long):
+            yield
     finally:
-        _reads_long.reset(long)
         _is_bulk.reset(bulk)
 
 
@@ -47,11 +47,6 @@ def awaited_work() -> Iterator[None]:
 def is_bulk() -> bool:
     """Tell whether this task does bulk work."""
     return _is_bulk.get()
-
-
-def is_long_reader() -> bool:
-    """Tell whether the reads of this task may take long."""
-    return _reads_long.get()
 
 
 @dataclass(slots=True)
