@@ -8,6 +8,7 @@ import logging
 import os
 import tempfile
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
@@ -28,12 +29,10 @@ from bench.portal import portal
 from bench.stage import Stage
 from bench.switching import switching
 from bench.throttled import throttled
-from bench.waiting import waiting
+from bench.versions import versions
+from bench.waiting import relay, waiting
 from bench.write_locks import write_locks
-from workers.broker.declare import declare
-from workers.broker.management import Management, vhost_of
-from workers.broker.topology import plan
-from workers.local.rabbitmq import Broker, private_rabbitmq
+from workers.local.rabbitmq import private_rabbitmq
 
 Figure = Callable[[Stage, Size], Awaitable[list[Row]]]
 FIGURES: Mapping[str, Figure] = {
@@ -43,6 +42,8 @@ FIGURES: Mapping[str, Figure] = {
     "latency": figures.latency,
     "histories": histories,
     "waiting": waiting,
+    "relay": relay,
+    "versions": versions,
     "portal": portal,
     "mails": mails,
     "throttled": throttled,
@@ -57,10 +58,12 @@ FIGURES: Mapping[str, Figure] = {
     "console": console,
     "switching": switching,
 }
-LONG = frozenset({"backlog", "bodies", "console", "day", "growth", "locks", "own", "switching", "throttled", "waiting"})
+LONG = frozenset({
+    "backlog", "bodies", "console", "day", "growth", "locks", "own", "relay", "switching", "throttled", "versions", "waiting",
+})  # fmt: skip
 QUICK = Size(
     records=4_000, files=24, seconds=5, big_file_records=10_000, rounds=1, growth_rows=200_000, accounts=100_000,
-    console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8, backlog_files=40,
+    console_rows=200_000, day_records=16_400, day_files=200, large_bodies=20, large_files=8, backlog_files=3,
     mails=4_000, entrance_seconds=5, switching_fills=100_000, switching_accounts=1_000,
 )  # fmt: skip
 
@@ -72,27 +75,52 @@ def main() -> None:
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
     parser.add_argument("--projected", action="store_true", help="files: the scheduler also computes treatments")
-    parser.add_argument("--other", default="", help="backlog: a folder with another version, to compare the memory")
+    compared = parser.add_argument_group("backlog, relay, versions and waiting")
+    compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
+    compared.add_argument("--store", choices=Size().engines, help="this store alone")
+    compared.add_argument("--files", type=int, help="the number of files in the backlog, not 10")
+    compared.add_argument("--file-records", type=int, help="the records in each of them, not 50,000")
+    compared.add_argument(
+        "--drugs", type=Path, metavar="FOLDER", help="versions: the FDA's product.txt and package.txt"
+    )
+    compared.add_argument("--journal", action="store_true", help="versions: only single messages, with the journal on")
     asked = parser.parse_args()
+    if asked.other and not (asked.other / "bench" / "histories.py").is_file():  # Python would import this version
+        parser.error("--other: the folder does not contain a version of this project.")
+    if asked.other and "PMP_AMQP_URL" in os.environ:
+        parser.error("--other: each version needs a broker of its own. Unset PMP_AMQP_URL.")
+    if asked.journal and asked.only != ["versions"]:
+        parser.error("--journal needs --only versions.")
     names = asked.only or [name for name in FIGURES if name not in LONG]
     size = QUICK if asked.quick else Size()
     size = replace(
         size,
         rounds=asked.rounds or size.rounds,
         projected=asked.projected,
-        other=asked.other,
         growth_rows=asked.growth_rows or size.growth_rows,
+        backlog_files=asked.files or size.backlog_files,
+        big_file_records=asked.file_records or size.big_file_records,
+        engines=(asked.store,) if asked.store else size.engines,
+        drugs=asked.drugs and asked.drugs.resolve(),
+        journal=asked.journal,
     )
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.WARNING))
     print(f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}; medians of {size.rounds} round(s)")
-    with private_rabbitmq(print) as broker, tempfile.TemporaryDirectory(prefix="pmp-bench-") as folder:
-        asyncio.run(_measured(broker, Path(folder), names, size))
+    with ExitStack() as stack:
+        stage = _new_stage(stack)
+        if asked.other:
+            stage.other = replace(_new_stage(stack), checkout=asked.other.resolve())
+        asyncio.run(_measured(stage, names, size))
 
 
-async def _measured(broker: Broker, folder: Path, names: list[str], size: Size) -> None:
-    management = Management(broker.management_url, vhost_of(broker.amqp_url)) if broker.management_url else None
-    await declare(broker.amqp_url, management, plan())
-    stage = Stage(broker.amqp_url, broker.management_url or "", folder)
+def _new_stage(stack: ExitStack) -> Stage:
+    broker = stack.enter_context(private_rabbitmq(print))
+    folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pmp-bench-"))
+    return Stage(broker.amqp_url, broker.management_url or "", Path(folder))
+
+
+async def _measured(stage: Stage, names: list[str], size: Size) -> None:
+    await asyncio.gather(*(version.complete("no-store", "topology", "declare") for version in stage.versions))
     for name in names:
         for queue in (RECORD_QUEUE, FILE_QUEUE):  # an earlier figure may have left messages
             await stage.purge(queue)

@@ -23,15 +23,12 @@ async def day(stage: Stage, size: Size) -> list[Row]:
     each, now = size.day_records // size.day_files, datetime.now(UTC)
     await fill(stage.amqp_url, FILE_KIND, (file_body(no, each, now) for no in range(size.day_files)))
     store, rows = await stage.fresh_store(), size.day_files * each
-    settings = {
-        "PMP_MAIL_FOLDER": str(stage.folder / "mail"),
-        "PMP_PROGRAMME__MAILS_PER_RECIPIENT_HOUR": str(size.day_files),
-    }
+    settings = {"PMP_PROGRAMME__MAILS_PER_RECIPIENT_HOUR": str(size.day_files)}
     begun = time.monotonic()
     with ExitStack() as stack:
         for _ in range(_WORKERS):
-            stack.enter_context(stage.process("bench.worker", store, "worker", **settings))
-        stack.enter_context(stage.process("bench.worker", store, "relay", **settings))
+            stack.enter_context(stage.pmp(store, "worker", **settings))
+        stack.enter_context(stage.pmp(store, "relay", **settings))
         stored = await _until(store, "SELECT count(*) FROM dispensations", rows) - begun
         mails = "SELECT count(*) FROM outbox WHERE channel = 'mail' AND state = 'sent'"
         reported = await _until(store, mails, size.day_files) - begun

@@ -24,7 +24,6 @@ from bench.figures import Row, Size
 from bench.load import RECORD_KIND, RECORD_QUEUE, record_body
 from bench.stage import Stage
 from messages.envelope import JSON
-from messages.errors import Misconfigured
 from workers import factory
 from workers.broker.management import Management, vhost_of
 
@@ -53,13 +52,7 @@ async def entrance(stage: Stage, size: Size) -> list[Row]:
         "PMP_PUBLISHERS": json.dumps({user: [RECORD_KIND] for user in users}), "PMP_SPEAKS_FOR": "{}",
         "PMP_ENTRANCE_LISTEN": f"127.0.0.1:{port}", "PMP_CONSOLE_LISTEN": f"127.0.0.1:{free_port()}",
     }  # fmt: skip
-    worker = stage.process("bench.worker", store, "worker", "relay", **settings)
-    with worker as process, stage.process("bench.worker", store, "web", **settings) as web:
-        await stage.consumed(RECORD_QUEUE, process)
-        while not is_open(port):
-            if web.poll() is not None:
-                raise Misconfigured("The entrance has ended.")
-            await asyncio.sleep(0.1)
+    async with stage.running(store, "worker", "relay", "web", **settings):
         until, numbers, today = time.monotonic() + size.entrance_seconds, count(), factory.now().date()
         with ThreadPoolExecutor(CLIENTS) as threads:
             loop = asyncio.get_running_loop()

@@ -11,18 +11,20 @@ import time
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from pathlib import Path
 
 from bench.load import FILE_KIND, FILE_QUEUE, RECORD_KIND, RECORD_QUEUE, file_bodies, fill, record_bodies, trickle
-from bench.stage import Stage, peak_mib, reading
+from bench.stage import Stage, reading
+from bench.usage import peak_mib
 
 Row = tuple[str, str, str]
 """The figure, its value, and the comparison with the first one of its kind."""
 
 
 _RECORD_RUNS = (
-    ("pmp", "bench.worker", True),
-    ("pmp, no answer asked", "bench.worker", False),
-    ("bare aio-pika loop", "bench.bare", True),
+    ("pmp", False, True),
+    ("pmp, no answer asked", False, False),
+    ("bare aio-pika loop", True, True),
 )
 _WARM_UP = 100
 
@@ -50,9 +52,12 @@ class Size:
     switching_fills: int = 1_000_000
     switching_accounts: int = 30_000
     switching_pharmacies: int = 1_500
-    backlog_files: int = 200
-    other: str = ""
-    """A folder with another version of this project."""
+    backlog_files: int = 10
+    engines: tuple[str, ...] = ("sqlite", "postgres")
+    drugs: Path | None = None
+    """The folder with the FDA's directory that ``versions`` loads."""
+    journal: bool = False
+    """Whether ``versions`` runs with the journal."""
     projected: bool = False
     """Whether the projection runs during ``files``."""
 
@@ -62,10 +67,10 @@ async def records(stage: Stage, size: Size) -> list[Row]:
     bodies = record_bodies(size.records)
     rates: dict[str, list[float]] = {}
     for _ in range(size.rounds):
-        for who, module, asks in _RECORD_RUNS:
+        for who, is_bare, asks in _RECORD_RUNS:
             await fill(stage.amqp_url, RECORD_KIND, bodies, asks=asks)
             store = await stage.fresh_store()
-            with stage.process(module, store) as process:
+            with stage.process("bench.bare", store) if is_bare else stage.pmp(store, "worker") as process:
                 rates.setdefault(who, []).append(await stage.rate(store, size.records, [process]))
                 await _emptied(stage, RECORD_QUEUE)
         store = await stage.fresh_store()
@@ -90,8 +95,8 @@ async def files(stage: Stage, size: Size) -> list[Row]:
             store = await stage.fresh_store()
             with ExitStack() as stack:
                 if size.projected:
-                    stack.enter_context(stage.process("bench.worker", store, "scheduler"))
-                running = [stack.enter_context(stage.process("bench.worker", store)) for _ in range(workers)]
+                    stack.enter_context(stage.pmp(store, "scheduler"))
+                running = [stack.enter_context(stage.pmp(store, "worker")) for _ in range(workers)]
                 found.append(await stage.rate(store, rows, running))
                 await _emptied(stage, FILE_QUEUE)
     projection = ", with projection" if size.projected else ""
@@ -139,15 +144,14 @@ async def _latencies(stage: Stage, module: str, bodies: Sequence[bytes]) -> list
 async def memory(stage: Stage, size: Size) -> list[Row]:
     """Return the highest memory use of the worker, without work and after one large file."""
     store = await stage.fresh_store()
-    with stage.process("bench.worker", store) as process:
-        await stage.consumed(FILE_QUEUE, process)
+    async with stage.running(store, "worker") as [process]:
         await asyncio.sleep(1)
-        idle = peak_mib(process)
+        idle = peak_mib(process.pid)
         body = file_bodies(1, size.big_file_records)[0]
         await fill(stage.amqp_url, FILE_KIND, [body])
         await stage.rate(store, size.big_file_records, [process])
         await _emptied(stage, FILE_QUEUE)
-        after = peak_mib(process)
+        after = peak_mib(process.pid)
     size_mb = len(body) / 1e6
     return [
         ("peak memory, idle worker", f"{idle:.0f} MiB", ""),
@@ -171,10 +175,10 @@ async def bodies(stage: Stage, size: Size) -> list[Row]:
         sent = [body] * number if body else file_bodies(number, size.big_file_records)
         store = await stage.fresh_store()
         await fill(stage.amqp_url, kind, sent, in_flight=5)
-        with stage.process("bench.worker", store) as process, closing(sqlite3.connect(store)) as reader:
+        with stage.pmp(store, "worker") as process, closing(sqlite3.connect(store)) as reader:
             while reader.execute("SELECT count(*) FROM inbox").fetchone()[0] < number and process.poll() is None:
                 await asyncio.sleep(0.1)
-            peak = peak_mib(process)
+            peak = peak_mib(process.pid)
         each = "" if body else f" of {size.big_file_records:,} records ({len(sent[0]) / 1e6:.0f} MB)"
         rows.append(
             (f"peak memory, {number} {what}{each}", f"{peak:.0f} MiB", f"{sum(map(len, sent)) / 1e6:,.0f} MB sent")
@@ -195,7 +199,7 @@ async def sweeps(stage: Stage, size: Size) -> list[Row]:
             await asyncio.to_thread(shutil.copyfile, store, again)
             with stage.process("bench.sweeping", again, name) as process:
                 await asyncio.to_thread(process.wait)
-            taken.append(json.loads(stage.said("bench.sweeping").splitlines()[-1]))
+            taken.append(json.loads(stage.said(process).splitlines()[-1]))
             again.unlink()
         seconds, notices = statistics.median(one["seconds"] for one in taken), taken[0]["notices"]
         each = f"{seconds / notices * 1e6:.0f} µs a notice" if notices else ""

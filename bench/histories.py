@@ -8,7 +8,7 @@ import json
 import random
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import date
 from itertools import count
@@ -16,7 +16,7 @@ from typing import Final
 
 from bench import state
 from bench.figures import Row, Size
-from bench.load import FILE_KIND, FILE_QUEUE, dea_number, fill
+from bench.load import FILE_KIND, dea_number, fill
 from bench.stage import Stage
 from handlers.context import Programme
 from handlers.policy import Policy
@@ -71,17 +71,14 @@ class Site:
                 await asyncio.sleep(0.1)
 
     @asynccontextmanager
-    async def running(self, *processes: str, **settings: str) -> AsyncIterator[Publisher]:
-        """Run processes, each with its roles, and provide a portal. Its first questions warm up the worker."""
-        with ExitStack() as stack:
-            for roles in processes:
-                last = stack.enter_context(
-                    self.stage.process("bench.worker", self.where, *roles.split(), PMP_REPORT_KEYS=_KEYS, **settings)
-                )
-            await self.stage.consumed(FILE_QUEUE, last)
-            async with Publisher(self.stage.amqp_url, app_id="bench") as portal:
-                await self.rate(portal, 40)
-                yield portal
+    async def running(self, *commands: str) -> AsyncIterator[Publisher]:
+        """Run commands, and provide a portal. Its first questions warm up the worker."""
+        async with (
+            self.stage.running(self.where, *commands, PMP_REPORT_KEYS=_KEYS),
+            Publisher(self.stage.amqp_url, app_id="bench") as portal,
+        ):
+            await self.rate(portal, 40)
+            yield portal
 
     async def times(self, portal: Publisher, seconds: int, *, is_burst: bool = False) -> Sequence[float]:
         """Return p50, p99 and the longest time of an answer in milliseconds. Files arrive steadily, or all at once."""
@@ -141,10 +138,10 @@ async def new_site(stage: Stage, where: str) -> AsyncIterator[Site]:
 async def histories(stage: Stage, size: Size) -> list[Row]:
     """Return the reports a second, and the time from request to answer at 20 a second while files load."""
     rows = []
-    for layout, processes in (("two processes", ("scheduler", "worker")), ("one process", ("scheduler worker",))):
+    for layout, commands in (("worker and scheduler", ("scheduler", "worker")), ("pmp run", ("run",))):
         async with new_site(stage, str(await stage.fresh_store())) as site:
             await site.grow(_PEOPLE)
-            async with site.running(*processes) as portal:
+            async with site.running(*commands) as portal:
                 rows.append(
                     (f"histories/s, {layout}", f"{await site.rate(portal, size.seconds * 40):,.0f}", "aimed at 100")
                 )

@@ -10,7 +10,8 @@ from functools import partial
 from pathlib import Path
 
 from bench.figures import Row, Size
-from bench.stage import Stage, cpu_seconds
+from bench.stage import Stage
+from bench.usage import cpu_seconds
 from messages.errors import Misconfigured
 from store.contract import as_moment
 from store.messaging import outbox
@@ -48,7 +49,7 @@ async def mails(stage: Stage, size: Size) -> list[Row]:
     await _fill(store, size.mails)
     server = await asyncio.get_running_loop().create_server(_MailServer, "127.0.0.1", 0)
     port = str(server.sockets[0].getsockname()[1])
-    with stage.process("bench.worker", store, "relay", PMP_SMTP_PORT=port, **_SETTINGS) as relay:
+    with stage.pmp(store, "relay", PMP_SMTP_PORT=port, **_SETTINGS) as relay:
         with closing(sqlite3.connect(store)) as reader:
             before = 0, 0.0  # the start of the process does not count
             while (sent := _sent(reader))[0] < size.mails:

@@ -83,7 +83,8 @@ async def portal(stage: Stage, size: Size) -> list[Row]:
         await site.project()
         await site.store.write(_sign_in)
         with (
-            stage.process("bench.worker", site.where, "worker", "relay", **settings) as worker,
+            stage.pmp(site.where, "worker", **settings) as worker,
+            stage.pmp(site.where, "relay", **settings),
             stage.process("bench.portal", "no-store", **settings) as process,
         ):
             await stage.consumed(FILE_QUEUE, worker)

@@ -10,9 +10,9 @@ import sqlite3
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, contextmanager
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import aio_pika
@@ -23,16 +23,28 @@ from messages.message import GROUPS
 from store.sqlite import open_sqlite
 
 _DEADLINE_SECONDS = 600.0
+_PMP = ("-c", "import sys; from workers.cli import main; sys.exit(main())")
+
+Process = subprocess.Popen[bytes]
 
 
 @dataclass(slots=True)
 class Stage:
-    """The broker, the folder and the processes of a run."""
+    """The broker, the folder and the processes of one version in a run."""
 
     amqp_url: str
     management_url: str
     folder: Path
     stores: int = 0
+    checkout: Path = Path(__file__).resolve().parents[1]
+    other: Stage | None = None
+    """The version that this one is compared with."""
+    _logs: dict[Process, Path] = field(default_factory=dict)
+
+    @property
+    def versions(self) -> list[Stage]:
+        """The stages of this version and of the other one."""
+        return [self, self.other] if self.other else [self]
 
     async def fresh_store(self) -> Path:
         """Return an empty store with all tables."""
@@ -49,32 +61,61 @@ class Stage:
             "PMP_AMQP_URL": self.amqp_url, "PMP_MANAGEMENT_URL": self.management_url, "PMP_STORE": str(store),
             "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*", "import.*"]}),
             "PMP_SPEAKS_FOR": json.dumps({user(self.amqp_url): GROUPS}),
+            "PMP_CONSOLE_LISTEN": "", "PMP_MAIL_FOLDER": str(self.folder / "mail"), "PYTHONPATH": str(self.checkout),
         }  # fmt: skip
 
+    def process(self, module: str, store: Path | str, *arguments: str, **extra: str) -> AbstractContextManager[Process]:
+        """Run a module while the block runs."""
+        return self._python(("-m", module, *arguments), store, extra)
+
+    def pmp(self, store: Path | str, *arguments: str, **extra: str) -> AbstractContextManager[Process]:
+        """Run a command of this version while the block runs."""
+        return self._python((*_PMP, *arguments), store, extra)
+
+    @asynccontextmanager
+    async def running(self, store: Path | str, *commands: str, **extra: str) -> AsyncIterator[list[Process]]:
+        """Run commands such as ``worker``, and enter the block when all are ready."""
+        with ExitStack() as stack:
+            processes = [stack.enter_context(self.pmp(store, command, **extra)) for command in commands]
+            for process in processes:
+                while "Ready: " not in self.said(process):
+                    if process.poll() is not None:
+                        raise Misconfigured("A command has ended before it was ready.")
+                    await asyncio.sleep(0.05)
+            yield processes
+
+    async def complete(self, store: Path | str, *arguments: str, program: Sequence[str] = _PMP, **extra: str) -> None:
+        """Run a command of this version, or another program with its code, to the end."""
+        with self._python((*program, *arguments), store, extra) as process:
+            if await asyncio.to_thread(process.wait):
+                raise Misconfigured(f"A command of {self.checkout} has failed.")
+
     @contextmanager
-    def process(
-        self, module: str, store: Path | str, *arguments: str, **extra: str
-    ) -> Iterator[subprocess.Popen[bytes]]:
-        """Run a module as a process, and end it with SIGTERM. Show its output if it fails."""
-        environment = self.environment(store) | extra
-        said = self.folder / f"{module}.log"
-        with said.open("wb") as log:
+    def _python(self, arguments: Sequence[str], store: Path | str, extra: dict[str, str]) -> Iterator[Process]:
+        """Run Python in the checkout, and end it with SIGTERM. Show its output if it fails."""
+        path = self.folder / f"{len(self._logs)}.log"
+        with path.open("wb") as log:
             process = subprocess.Popen(
-                [sys.executable, "-m", module, *arguments], env=environment, stdout=log, stderr=log
+                [sys.executable, *arguments],
+                cwd=self.checkout,
+                env=self.environment(store) | extra,
+                stdout=log,
+                stderr=log,
             )
+        self._logs[process] = path
         try:
             yield process
         finally:
             if process.poll() is None:
                 process.send_signal(signal.SIGTERM)
             if process.wait(60) not in (0, -signal.SIGTERM):
-                print(said.read_text()[-2000:])
+                print(self.said(process)[-2000:])
 
-    def said(self, module: str) -> str:
-        """Return what the last process of the module printed."""
-        return (self.folder / f"{module}.log").read_text()
+    def said(self, process: Process) -> str:
+        """Return what the process has printed."""
+        return self._logs[process].read_text()
 
-    async def rate(self, store: Path, rows: int, processes: Sequence[subprocess.Popen[bytes]]) -> float:
+    async def rate(self, store: Path, rows: int, processes: Sequence[Process]) -> float:
         """Return the rows committed per second, from the first fiftieth to the last row."""
         with reading(store) as count:
             deadline = time.monotonic() + _DEADLINE_SECONDS
@@ -105,7 +146,7 @@ class Stage:
             channel = await connection.channel()
             await (await channel.get_queue(queue)).purge()
 
-    async def consumed(self, queue: str, process: subprocess.Popen[bytes]) -> None:
+    async def consumed(self, queue: str, process: Process) -> None:
         """Return whether the queue has a consumer."""
         connection = await aio_pika.connect(self.amqp_url)
         async with connection:
@@ -139,17 +180,3 @@ def reading(store: Path) -> Iterator[Count]:
         yield Count(connection)
     finally:
         connection.close()
-
-
-def peak_mib(process: subprocess.Popen[bytes]) -> float:
-    """Return the highest memory use of the process."""
-    for line in Path(f"/proc/{process.pid}/status").read_text().splitlines():
-        if line.startswith("VmHWM:"):
-            return int(line.split()[1]) / 1024
-    return float("nan")
-
-
-def cpu_seconds(pid: int) -> float:
-    """Return the processor time of the process so far, in user and system mode."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import io
-import math
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from bench.figures import Row, Size
 from bench.load import FILE_KIND, dea_number, file_body, fill, user
-from bench.stage import Stage, peak_mib, reading
+from bench.stage import Stage, reading
+from bench.usage import peak_mib
 from messages.asap.stream import records_of
 from messages.errors import Misconfigured
 from messages.fill_columns import COLUMNS, EXTRACTED_AT, cells_in
@@ -25,7 +24,6 @@ _FILE_RECORDS: Final = 500
 _MONTHS: Final = 72
 _ROLES: Final = ("worker", "relay")
 """An import waits for answers, which the relay sends."""
-_COMMAND: Final = "bench.command"
 
 
 class _Run(NamedTuple):
@@ -69,7 +67,7 @@ async def _people(stage: Stage, size: Size, pharmacies: Path) -> list[Row]:
     accounts, store = stage.folder / "accounts.csv", await stage.fresh_store()
     spreadsheet(accounts, _accounts(size.switching_accounts))
     rows = []
-    with stage.process("bench.worker", store, *_ROLES):
+    async with stage.running(store, *_ROLES):
         for what, file, number in (
             ("dispensers", pharmacies, size.switching_pharmacies),
             ("accounts", accounts, size.switching_accounts),
@@ -84,7 +82,7 @@ async def _daily(stage: Stage, size: Size, pharmacies: Path) -> float:
     store = await _store_with(stage, pharmacies, size.switching_pharmacies)
     files = _files(size.switching_fills, size.switching_pharmacies, months=1)
     await fill(stage.amqp_url, FILE_KIND, files, in_flight=20)
-    with stage.process("bench.worker", store) as worker:
+    with stage.pmp(store, "worker") as worker:
         rate = await stage.rate(store, size.switching_fills, [worker])
     _remove(store)
     return rate
@@ -92,11 +90,11 @@ async def _daily(stage: Stage, size: Size, pharmacies: Path) -> float:
 
 async def _imported(stage: Stage, pharmacies: Path, file: Path, number: int) -> _Run:
     store = await _store_with(stage, pharmacies, len(pharmacies.read_text().splitlines()) - 1)
-    with stage.process("bench.worker", store, *_ROLES) as worker:
+    async with stage.running(store, *_ROLES) as [worker, _]:
         async with asyncio.TaskGroup() as tasks:
             rate = tasks.create_task(stage.rate(store, number, [worker]))
             command_mib = await _import(stage, store, "fills", file, number)
-        run = _Run(rate.result(), command_mib, peak_mib(worker))
+        run = _Run(rate.result(), command_mib, peak_mib(worker.pid))
     with reading(store) as count:
         if count() != number:
             raise Misconfigured(f"The store has {count():,} fills instead of {number:,}.")
@@ -106,7 +104,7 @@ async def _imported(stage: Stage, pharmacies: Path, file: Path, number: int) -> 
 
 async def _store_with(stage: Stage, pharmacies: Path, number: int) -> Path:
     store = await stage.fresh_store()
-    with stage.process("bench.worker", store, *_ROLES):
+    async with stage.running(store, *_ROLES):
         await _import(stage, store, "dispensers", pharmacies, number)
     return store
 
@@ -114,12 +112,11 @@ async def _store_with(stage: Stage, pharmacies: Path, number: int) -> Path:
 async def _import(stage: Stage, store: Path, what: str, file: Path, number: int) -> float:
     """Run `pmp import`, check that it stored every row, and return its peak memory."""
     peak = 0.0
-    with stage.process(_COMMAND, store, "import", what, str(file), "--why", "Benchmark") as command:
+    with stage.pmp(store, "import", what, str(file), "--why", "Benchmark") as command:
         while command.poll() is None:
-            with suppress(OSError):  # it has just ended
-                peak = seen if not math.isnan(seen := peak_mib(command)) else peak
+            peak = max(peak, peak_mib(command.pid))
             await asyncio.sleep(0.05)
-    if f"{number:,} read = {number:,} stored" not in (said := stage.said(_COMMAND)):
+    if f"{number:,} read = {number:,} stored" not in (said := stage.said(command)):
         raise Misconfigured(f"The import of {what} did not store every row: {said[-500:]}")
     return peak
 

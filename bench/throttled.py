@@ -85,7 +85,7 @@ async def _measure(stage: Stage, service: _Service) -> Row:
         "PMP_SMTP_HOST": "127.0.0.1",
         "PMP_SMTP_PORT": str(server.sockets[0].getsockname()[1]),
     }
-    with closing(server), stage.process("bench.worker", store, "relay", **settings) as relay:
+    with closing(server), stage.pmp(store, "relay", **settings) as relay:
 
         async def until_accepted(number: int) -> None:
             while len(service.accepted) < number:

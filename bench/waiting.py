@@ -1,160 +1,180 @@
-"""Measure how long histories and logins wait while large files are stored, and count the searches that are not complete."""
+"""Measure how long people wait for histories and logins: behind large files, and for a relay in its own process."""
 
 from __future__ import annotations
 
 import asyncio
-import base64
-import json
-import os
 import random
+import statistics
 import time
-from collections.abc import Awaitable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import date
+from functools import partial
 from itertools import count
-from typing import Final
 
 from bench import state
+from bench.comparison import Reading, compare
 from bench.figures import Row, Size
-from bench.histories import DOCTORS, Site, new_site
+from bench.histories import DOCTORS
+from bench.installation import PASSWORD, VAULT, Installation, Template, templates
 from bench.load import FILE_KIND, fill
 from bench.stage import Stage
-from handlers.secrets import Vault
 from messages.account import AccountLoginAttempted
-from messages.envelope import ASAP, Envelope
 from messages.history import Criteria
-from tests.helpers.databases import change, rows
-from tests.helpers.postgres import own_database, postgres_server
-from workers.bootstrap import processor_of
+from tests.helpers.databases import rows
 from workers.client import Publisher, new_message_id
-from workers.consuming.attempt import Attempt
 from workers.factory import now
 from workers.history_client import HistoryClient
-from workers.settings import load_settings
 
-_FILES, _PEOPLE = 10, 2_000
-_PAUSE_FACTOR = 8
-"""Histories come so often that they take an eighth of the time, and so do logins. So a slow machine is not overloaded by them."""
-_KEY: Final = bytes(range(32))
-_VAULT: Final = Vault({"bench": _KEY})
-_PASSWORD: Final = "Plain-Bench-Horse-7"
-_SETTINGS: Final = {"PMP_SEALING_KEYS": json.dumps({"bench": base64.b64encode(_KEY).decode()})}
+_PEOPLE = 2_000
+_HISTORY_PAUSE_SECONDS, _LOGIN_PAUSE_SECONDS = 0.17, 1.5
+"""Each takes about a tenth of the time on an idle site. The pace is fixed, so that all versions get the same load."""
+_SEARCHED_RECORDS = 500
+"""Searches ask for the patients of so many records at the start of a file."""
+_WARM_UP_SEARCHES = 12
 
 
 async def waiting(stage: Stage, size: Size) -> list[Row]:
-    """Return the figures for SQLite in one process, and for PostgreSQL with the scheduler in its own."""
-    bodies = [state.state_file(file, size.big_file_records, now()) for file in range(_FILES + 1)]
-    async with new_site(stage, str(await stage.fresh_store())) as site:
-        found = await _measure("SQLite, one process", site, bodies, size, "scheduler worker relay")
-    with postgres_server(print) as server:
-        async with own_database(server.url, f"bench_waiting_{os.getpid()}") as url, new_site(stage, url) as site:
-            return found + await _measure(
-                "PostgreSQL, separate processes", site, bodies, size, "scheduler", "worker relay"
-            )
+    """Return the waits during a backlog, its duration, and the memory of all processes."""
+    first = state.state_file(0, _SEARCHED_RECORDS, now())
+    backlog = [state.state_file(file + 1, size.big_file_records, now()) for file in range(size.backlog_files)]
+    measure = partial(_during_backlog, first, backlog, size)
+    found = []
+    for engine in size.engines:
+        async with templates(stage, engine, _PEOPLE) as versions:
+            title = f"{engine}, {len(backlog)} files of {size.big_file_records:,}"
+            found += await compare(title, versions, size.rounds, measure)
+    return found
 
 
-async def _measure(layout: str, site: Site, bodies: Sequence[bytes], size: Size, *processes: str) -> list[Row]:
-    await site.grow(_PEOPLE)
-    await change(site.store, f"UPDATE accounts SET password_hash = '{_VAULT.hash(_PASSWORD)}'")
-    write_ms = await _write_ms(site, bodies[_FILES])
-    await site.project()
-    await change(site.store, "UPDATE patient_identities SET last_sound = '-' WHERE last_sound = ''")
-    await change(
-        site.store, "UPDATE projections SET passed_seq = (SELECT max(seq) FROM inbox) WHERE name = 'proposals'"
-    )
-    async with site.running(*processes, **_SETTINGS) as portal:
-        users = _Users(site, portal, size.big_file_records)
-        await users.find_pace()
-        idle = await users.work_during(asyncio.sleep(size.seconds))
-        began = time.monotonic()
-        busy = await users.work_during(users.send(bodies[:_FILES]))
-        seconds = time.monotonic() - began
-    found = [(f"{layout}: {_FILES} files of {size.big_file_records:,}, seconds", f"{seconds:.0f}", "")]
-    for name in ("history", "login"):
-        before, during = _p99(idle[name]), _p99(busy[name])
-        times = f"{during:.0f} and {before:.0f} ms; p50 {_p50(busy[name]):.0f} and {_p50(idle[name]):.0f} ms"
-        if site.where.startswith("postgres"):
-            found.append((f"  {name} p99 during the backlog ÷ idle", f"{during / before:.1f}", f"goal 3; {times}"))
-        else:
-            longer = f"{(during - before) / write_ms:.1f}"
-            found.append((f"  {name} p99 longer than idle ÷ one file's write transaction", longer, f"goal 1; {times}"))
+async def _during_backlog(
+    first: bytes, backlog: Sequence[bytes], size: Size, template: Template, _round: int
+) -> list[Reading]:
+    async with template.running() as site, _users(site, size) as users:
+        await users.send([first])
+        await site.until_projected()
+        for _ in range(_WARM_UP_SEARCHES):
+            await users.search()
+        async with users.working() as idle:
+            await asyncio.sleep(size.seconds / 2)
+        idle_mb = site.resident_mb()
+        async with site.sampling_memory() as samples_mb, users.working() as busy:
+            began = time.monotonic()
+            await users.send(backlog)
+            accepted = time.monotonic() - began
+            await site.until_projected()
+            projected = time.monotonic() - began
+    waits = []
+    for name, times in busy.items():
+        median, p95 = statistics.median(idle[name]), sorted(times)[int(len(times) * 0.95)]
+        waits += [
+            Reading(f"{name}, p95 during the backlog ÷ idle median", p95 / median),
+            Reading(f"{name}, p95 during the backlog, ms", p95),
+            Reading(f"{name}, idle median, ms", median),
+        ]
     return [
-        *found,
-        ("  one file's write transaction, ms", f"{write_ms:.0f}", ""),
-        (
-            "  searches that end as error, or lack an accepted fill",
-            str(users.wrong),
-            f"goal 0; of {len(busy['history'])}",
-        ),
+        *waits,
+        Reading("seconds until accepted", accepted),
+        Reading("seconds until projected", projected),
+        Reading("memory of all processes, idle, MB", idle_mb, "difference"),
+        Reading("memory of all processes, peak, MB", max(samples_mb), "difference"),
+        Reading("wrong searches", users.wrong, "total"),
     ]
 
 
-async def _write_ms(site: Site, body: bytes) -> float:
-    """Store a file while nothing else runs, and return how long its transaction took."""
-    attempt = Attempt([Envelope("alone", FILE_KIND, "bench", body, content_type=ASAP)], now())
-    with ThreadPoolExecutor(1) as threads:
-        processor = processor_of(load_settings(publishers={"bench": ("dispensation.*",)}), site.store, threads)
-        prepared = await processor.prepare(attempt)
+async def relay(stage: Stage, size: Size) -> list[Row]:
+    """Return the time of a login on an idle site, with the relay in its own process and in the worker's."""
+
+    async def login_ms(template: Template, round_no: int, *commands: str) -> float:
+        chance, logins = random.Random(round_no), []
+        async with template.running(*commands) as site, _users(site, size) as users, asyncio.TaskGroup() as tasks:
+            for _ in range(size.seconds):
+                await asyncio.sleep(chance.uniform(0.3, 0.7))  # an even pace could fall in step with a poll
+                logins.append(tasks.create_task(_timed(users.log_in)))
+        return statistics.median(login.result() for login in logins)
+
+    async def measure(template: Template, round_no: int) -> list[Reading]:
+        apart = await login_ms(template, round_no, "worker", "relay")
+        together = await login_ms(template, round_no, "run")
+        return [
+            Reading("login, relay in its own process ÷ in the worker's", apart / together),
+            Reading("login, pmp worker and pmp relay, median, ms", apart),
+            Reading("login, pmp run, median, ms", together),
+        ]
+
+    found = []
+    for engine in size.engines:
+        async with templates(stage, engine) as versions:
+            found += await compare(f"{engine}, idle", versions, size.rounds, measure)
+    return found
+
+
+@asynccontextmanager
+async def _users(site: Installation, size: Size) -> AsyncIterator[_Users]:
+    async with Publisher(site.stage.amqp_url, app_id="bench") as portal:
+        users = _Users(site, portal, size.big_file_records)
+        await users.log_in()  # The first login of a process takes longer.
+        yield users
+
+
+async def _timed(ask: Callable[[], Awaitable[None]]) -> float:
     began = time.monotonic()
-    await site.store.write(lambda tx: processor.write_outcomes(tx, attempt, prepared, now()))
+    await ask()
     return (time.monotonic() - began) * 1000
 
 
 @dataclass(slots=True)
 class _Users:
-    """Doctors who log in and search at an even rate, whether or not their earlier questions are answered."""
+    """A pharmacy that sends files, and doctors who log in and search."""
 
-    site: Site
+    site: Installation
     portal: Publisher
     file_records: int
     wrong: int = 0
-    _newest: list[int] = field(default_factory=lambda: [_FILES])
+    _accepted: list[int] = field(default_factory=list)
     """The files that are accepted, the newest last."""
-    _numbers: count[int] = field(default_factory=count)
-
-    _pauses: dict[str, float] = field(default_factory=dict)
-
-    async def find_pace(self) -> None:
-        """Choose the time between two questions from the time of an answer."""
-        for name, times in (("history", 20), ("login", 3)):
-            self._pauses[name] = _p50([await self._timed(name) for _ in range(times)]) * _PAUSE_FACTOR / 1000
+    _searches: count[int] = field(default_factory=count)
+    _logins: count[int] = field(default_factory=count)
 
     async def send(self, bodies: Sequence[bytes]) -> None:
         """Publish the files at once, and return when all are accepted."""
+        total = len(self._accepted) + len(bodies)
         await fill(self.site.stage.amqp_url, FILE_KIND, bodies)
-        while len(self._newest) <= len(bodies):
-            await asyncio.sleep(0.2)
+        while len(self._accepted) < total:
+            await self.site.until(f"SELECT count(*) > {len(self._accepted)} FROM submissions", poll_seconds=0.2)
             stored = await rows(self.site.store, "SELECT transaction_control FROM submissions ORDER BY seq")
-            self._newest = [int(name.removeprefix("STATE-")) for (name,) in stored]
+            self._accepted = [int(name.removeprefix("STATE-")) for (name,) in stored]
 
-    async def work_during(self, work: Awaitable[None]) -> dict[str, list[float]]:
-        """Return the milliseconds that each history and login took which began during the work."""
-        task, taken = asyncio.ensure_future(work), {"history": list[float](), "login": list[float]()}
+    @asynccontextmanager
+    async def working(self) -> AsyncIterator[dict[str, list[float]]]:
+        """Ask at a fixed pace while the block runs, whether or not earlier questions are answered.
 
-        async def ask(name: str) -> None:
-            taken[name].append(await self._timed(name))
+        After the block, the result has the milliseconds of each history and login that began in it.
+        """
+        taken: dict[str, list[float]] = {"history": [], "login": []}
 
-        async def repeat(name: str) -> None:
-            while not task.done():
-                tasks.create_task(ask(name))
-                await asyncio.sleep(self._pauses[name])
+        async def record(name: str, ask: Callable[[], Awaitable[None]]) -> None:
+            taken[name].append(await _timed(ask))
+
+        async def repeat(name: str, ask: Callable[[], Awaitable[None]], pause_seconds: float) -> None:
+            began = time.monotonic()
+            for place in count(1):
+                tasks.create_task(record(name, ask))
+                await asyncio.sleep(began + place * pause_seconds - time.monotonic())
 
         async with asyncio.TaskGroup() as tasks:
-            for name in taken:
-                tasks.create_task(repeat(name))
-        await task
-        return taken
+            searching = tasks.create_task(repeat("history", self.search, _HISTORY_PAUSE_SECONDS))
+            logging_in = tasks.create_task(repeat("login", self.log_in, _LOGIN_PAUSE_SECONDS))
+            yield taken
+            searching.cancel()
+            logging_in.cancel()
 
-    async def _timed(self, name: str) -> float:
-        began = time.monotonic()
-        await (self._search if name == "history" else self._log_in)(next(self._numbers))
-        return (time.monotonic() - began) * 1000
-
-    async def _search(self, number: int) -> None:
+    async def search(self) -> None:
         """Ask in turn for a patient of the newest file, one with a mistyped year of birth, nobody, and an old patient."""
-        chance, file = random.Random(number), self._newest[-1]
-        place = chance.randrange(min(self.file_records, 500))
+        number = next(self._searches)
+        chance, file = random.Random(number), self._accepted[-1]
+        place = chance.randrange(min(self.file_records, _SEARCHED_RECORDS))
         no = state.patients_of(file, place + 1)[place] if number % 4 < 3 else chance.randrange(0, _PEOPLE, 2)
         who = state.person(no)
         born_on = date.fromisoformat(who.born_on)
@@ -173,19 +193,13 @@ class _Users:
             self.wrong += 1
             print(f"Search {number} for {who} of file {file} ended as {answer.outcome}: {answer.text}")
 
-    async def _log_in(self, number: int) -> None:
+    async def log_in(self) -> None:
+        """Log in as the next doctor."""
+        number = next(self._logins)
         message_id, kind = new_message_id(), AccountLoginAttempted.kind
-        password = _VAULT.sealing_key.seal(
-            _PASSWORD, sender=self.portal.user, kind=kind, message_id=message_id, sealed_at=now()
+        password = VAULT.sealing_key.seal(
+            PASSWORD, sender=self.portal.user, kind=kind, message_id=message_id, sealed_at=now()
         )
         login = AccountLoginAttempted(address=f"d{number % DOCTORS}@example.org", password=password)
         answer = await self.portal.ask(login, message_id=message_id)
         assert answer.status == "accepted", answer
-
-
-def _p99(times: Sequence[float]) -> float:
-    return sorted(times)[int(len(times) * 0.99)]
-
-
-def _p50(times: Sequence[float]) -> float:
-    return sorted(times)[len(times) // 2]

@@ -1,4 +1,4 @@
-"""Run `pmp worker`, or other roles, and measure it.
+"""Run the worker's role in one process, and measure its latencies.
 
 SIGTERM ends the process. BENCH_PROFILE names a file for cProfile.
 """
@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import cProfile
 import os
-import sys
 
 from bench.clock import Latencies
 from workers import bootstrap
@@ -19,11 +18,7 @@ from workers.settings import load_settings
 def main() -> None:
     logs.configure()
     latencies = Latencies.from_environment()
-    work = bootstrap.run(
-        load_settings(),
-        [role for role in bootstrap.ROLES if role in (sys.argv[1:] or ["worker"])],
-        on_ready=tune_interpreter,
-    )
+    work = bootstrap.run(load_settings(), ["worker"], on_ready=tune_interpreter)
     if path := os.environ.get("BENCH_PROFILE"):
         profile = cProfile.Profile()
         profile.runcall(run, work)
