@@ -61,7 +61,8 @@ class Stage:
             "PMP_AMQP_URL": self.amqp_url, "PMP_MANAGEMENT_URL": self.management_url, "PMP_STORE": str(store),
             "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*", "import.*"]}),
             "PMP_SPEAKS_FOR": json.dumps({user(self.amqp_url): GROUPS}),
-            "PMP_CONSOLE_LISTEN": "", "PMP_MAIL_FOLDER": str(self.folder / "mail"), "PYTHONPATH": str(self.checkout),
+            "PMP_CONSOLE_LISTEN": "", "PMP_HEALTH_LISTEN": "",
+            "PMP_MAIL_FOLDER": str(self.folder / "mail"), "PYTHONPATH": str(self.checkout),
         }  # fmt: skip
 
     def process(self, module: str, store: Path | str, *arguments: str, **extra: str) -> AbstractContextManager[Process]:
