@@ -21,8 +21,9 @@ from bench.figures import Row, Size
 from bench.histories import Site, new_site
 from bench.load import FILE_KIND
 from bench.stage import Stage
+from handlers.names import sounds_of
+from handlers.patient_keys import patient_key
 from handlers.policy import Policy
-from handlers.reviews.patient_identity import patient_key, sounds_of
 from handlers.reviews.treatments import reminded_on
 from messages.envelope import ASAP, Envelope
 from store.contract import Transaction, Value, is_postgres
@@ -30,9 +31,9 @@ from store.reviews import treatments
 from store.statements import statements
 from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database, postgres_server
-from workers.bootstrap import processor_of
 from workers.consuming.attempt import Attempt
 from workers.factory import now, open_store, use_patient_secret
+from workers.running.process import processor_of
 from workers.runtime.process import tune_interpreter
 from workers.settings import load_settings
 

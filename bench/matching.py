@@ -19,7 +19,7 @@ from pathlib import Path
 from handlers.history.duplicates import is_same_street, street_of
 from handlers.history.matching import POINTS_MIN, Names, Wanted, evidence, is_exact, points
 from handlers.history.search import LISTED_MAX
-from handlers.reviews.patient_identity import sound_of, sounds_of
+from handlers.names import sound_of, sounds_of
 from store.history.identities import Identity
 
 

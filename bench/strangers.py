@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from handlers.history.matching import POINTS_MIN, Names, Wanted, evidence, points
-from handlers.reviews.patient_identity import sounds_of
+from handlers.names import sounds_of
 from store.history.identities import Identity
 
 PERSONS: Final = 1_000_000

@@ -82,13 +82,6 @@ def plain_phone(text: str) -> str:
     return number if _PHONE.fullmatch(number) else text
 
 
-def read_phone(text: str) -> str:
-    """Return a phone number that can be dialed."""
-    if not _PHONE.fullmatch(number := read_phone_with_remark(text)):
-        raise ValueError(PHONE_ADVICE)
-    return number
-
-
 def read_phone_with_remark(text: str) -> str:
     """Return a phone number that may have words with it, as registration forms allow: ``860-555-0123 (cell)``."""
     if sum(map(str.isdecimal, text)) < _PHONE_DIGITS_MIN:
@@ -100,13 +93,6 @@ def plain_zip(text: str) -> str:
     """Return a ZIP code as five or nine digits, as ASAP writes it. A foreign postal code stays as it is."""
     parts = _ZIP.fullmatch(text.translate(_DASHES).strip())
     return parts[1] + (parts[2] or "") if parts else text
-
-
-def read_zip(text: str) -> str:
-    """Return a ZIP code of five or nine digits. Zeros that a spreadsheet dropped are not guessed."""
-    if not _ZIP.fullmatch(code := plain_zip(text)):
-        raise ValueError("must be a ZIP code like 06103 or 06103-1234, with its leading zeros")
-    return code
 
 
 def read_date(text: str) -> date:

@@ -22,23 +22,20 @@ from workers.consuming.deferred import DeferredProcessor
 from workers.consuming.journal import refuse_unrecovered_backup
 from workers.consuming.notes import NotedStore
 from workers.consuming.processor import Processor
-from workers.consuming.queue_consumer import Consumer, QueueConsumer, until_consuming
+from workers.consuming.queue_consumer import Consumer, until_consuming
 from workers.factory import management_of, renderer_of, transport_of
 from workers.key_uses import warn_of_missing_keys
 from workers.running.bulk_process import BulkProcess
 from workers.running.bulk_work import BulkWork
-from workers.running.consumers import RECORDS, Consumers
-from workers.running.process import Process, open_process, processor_of
+from workers.running.consumers import Consumers
+from workers.running.process import Process, open_process
 from workers.runtime.heartbeat import BEAT_SECONDS, Heartbeat
-from workers.runtime.process import Watchdog
 from workers.runtime.service_loop import run_until_stopped, wait_for_any
 from workers.runtime.systemd import notify, show_life
 from workers.sending.mail import MailSender
 from workers.sending.publish import OutboxPublisher
 from workers.settings import Settings
 from workers.web.role import web_services
-
-__all__ = ["ROLES", "Role", "consumers_of", "processor_of", "refuse_bad_topology", "report_ready", "run"]
 
 log = structlog.get_logger("pmp")
 
@@ -124,13 +121,6 @@ async def refuse_bad_topology(settings: Settings) -> None:
         ),
     )
     refuse_to_start(findings)
-
-
-def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -> list[QueueConsumer]:
-    """Return a consumer for each queue, also for dead letters of the broker and for unrouted messages."""
-    build = Consumers(settings, processor, watchdog)
-    others = [consumer for consumer in build.interactive(lambda: None) if consumer.queue != RECORDS]
-    return [*build.bulk(), build.of_reports(RECORDS, build.turns(RECORDS)), *others]
 
 
 def _checked(renderer: Renderer) -> Renderer:

@@ -12,9 +12,7 @@ from handlers.accounts.suspensions import CAUSES, record, reinstate, set_state
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import ACCOUNT_UNKNOWN as ACCOUNT_UNKNOWN  # noqa: PLC0414 - released here
-from handlers.rights.users import active_account as active_account  # noqa: PLC0414 - released here
-from handlers.rights.users import has_full_access as has_full_access  # noqa: PLC0414 - released here
+from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked, AccountSuspended
 from store.accounts import accounts, credentials, suspensions
 from store.accounts.accounts import Account

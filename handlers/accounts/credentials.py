@@ -6,13 +6,13 @@ from datetime import date, datetime
 
 from pydantic import JsonValue
 
-from handlers.accounts.access import ACCOUNT_UNKNOWN
 from handlers.accounts.numbers import check_unused
 from handlers.accounts.states import lapses_on
 from handlers.accounts.suspensions import apply_credentials
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
+from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
 from messages.identifiers import dea_is_valid
 from messages.typed import read_npi, split_dea

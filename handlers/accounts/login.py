@@ -12,7 +12,6 @@ from datetime import timedelta
 
 from pydantic import JsonValue
 
-from handlers.accounts.access import ACCOUNT_UNKNOWN
 from handlers.accounts.current_password import AddressState, compare_unless_locked
 from handlers.accounts.factors import open_code, use_code
 from handlers.accounts.lockout import check_not_locked, count_failure, locked
@@ -22,6 +21,7 @@ from handlers.accounts.signed_in import terms_to_accept
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.account import (
     AccountLoginAttempted,
     AccountLoginFailed,

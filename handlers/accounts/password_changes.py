@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import date, timedelta
 
-from handlers.accounts.access import ACCOUNT_UNKNOWN
 from handlers.accounts.current_password import check_current, compare_current, read_current
 from handlers.accounts.passwords import CheckedPassword, NewPassword, expires_on, hash_new_password, open_sealed
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.links import Link, is_secret_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
 from store.accounts import accounts, applicants, logins, reset_links, sessions
 from store.accounts.accounts import Account
@@ -109,12 +109,6 @@ async def _store_for_applicant(context: AnyContext, applicant: Registration, pas
     facts = {"name": _greeted(applicant), "changed_on": context.today.isoformat()}
     context.notify("account.password_changed", applicant.email, facts)
     return Done({"expires_on": expires_on(context.today, context.policy).isoformat()})
-
-
-async def read_password(tx: Transaction, message: AccountPasswordSet) -> str | None:
-    """Return the hash of the account's present password."""
-    account = await accounts.get(tx, message.account_id)
-    return account.password_hash if account else None
 
 
 def prepare_password(message: AccountPasswordSet, context: PrepareContext) -> NewPassword:

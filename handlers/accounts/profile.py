@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.accounts.access import ACCOUNT_UNKNOWN
 from handlers.accounts.current_password import check_current, compare_current, read_current
 from handlers.accounts.passwords import CheckedPassword, open_sealed
 from handlers.accounts.suspensions import record
@@ -13,6 +12,7 @@ from handlers.dates import moment_text
 from handlers.links import Link, is_secret_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.account import (
     AccountEligibilityKept,
     AccountEmailChangeConfirmed,

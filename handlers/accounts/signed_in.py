@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from handlers.accounts.access import has_full_access
 from handlers.context import Context
-from handlers.rights.users import is_barred
+from handlers.rights.users import has_full_access, is_barred
 from handlers.roles import Role
 from handlers.staff import is_administrator, is_named
 from messages.session import Right, SignedIn

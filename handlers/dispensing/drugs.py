@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from typing import Final
 
 from handlers.dispensing.products import Judgement, WrongValue, judge_product, read_schedule, typed_drug
@@ -153,26 +153,6 @@ class DrugFiles:
         if wrong:
             raise all_faults(wrong)
         return found
-
-
-def read_drugs(
-    lines: Iterable[str], known: Mapping[str, Drug] | None = None, *, ndc_digits: int = NDC_DIGITS
-) -> Iterator[Drug]:
-    """Yield the monitored drugs of a file: ``product.txt`` or ``package.txt`` of the FDA, or a CSV with ``CSV_COLUMNS``.
-
-    ``package.txt`` has only the numbers of packages. The data of their products must be in ``known``. Other packages are not
-    monitored, so they are left out.
-
-    Raises:
-        Invalid: the header is unknown, or lines of the CSV are wrong. The error names the lines and columns.
-    """
-    files, known = DrugFiles(ndc_digits), known or {}
-    files.read(lines)
-    yield from files.products.values()
-    yield from files.corrections.values()
-    for ndc in sorted(files.packages):
-        if product := known.get(ndc[:-PACKAGE_DIGITS]):
-            yield replace(product, ndc=ndc)
 
 
 def product_digits(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Final
@@ -19,15 +19,6 @@ from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 COLUMNS: Final = ("ndc", "ingredient", "strength")
 STRENGTHS: Final = Layout("a table of strengths", COLUMNS)
 _LEAST, _MOST = Decimal("0.000001"), Decimal(1_000_000)
-
-
-def read_strengths(lines: Iterable[str], *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:
-    """Return ingredient and strength for each NDC of a CSV with ``COLUMNS``.
-
-    Raises:
-        Invalid: the header or a line is wrong. The error names the line and the column.
-    """
-    return strengths_of(Table(lines, [STRENGTHS]), ndc_digits=ndc_digits)
 
 
 def strengths_of(table: Table, *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:

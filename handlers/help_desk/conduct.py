@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Any, Final
 
 from handlers.conduct_cases import announce_case, publish_step
-from handlers.conduct_cases import raise_case as raise_case  # noqa: PLC0414 - released here
 from handlers.context import HandlerContext
 from handlers.help_desk.states import NEXT_OF_CASE
 from handlers.outcomes import DONE, Defer, Done, Refuse

@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator
 from datetime import datetime
 from functools import partial
 
+from handlers.conduct_cases import raise_case
 from handlers.context import Context
 from handlers.dates import moment_text
-from handlers.help_desk.conduct import raise_case
 from handlers.help_desk.states import category_name
 from handlers.staff import administrators_to_tell, on_call_to_tell
 from handlers.sweeps import change, every

@@ -10,7 +10,7 @@ from typing import Final
 
 from handlers.context import HandlerContext
 from handlers.history.answers import answer, public_key, sealed_answer
-from handlers.history.permission import Asker, are_own, check_question, reader_of
+from handlers.history.permission import Asker, are_own, check_question
 from handlers.history.release import release_again, report_request, send_report
 from handlers.history.report import list_fills
 from handlers.history.requests import find_known, new_request, store
@@ -19,6 +19,7 @@ from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by, shown_
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.reviews.treatments import DAY
+from handlers.rights.patients import reader_of
 from handlers.rights.refused_queries import note_refusal
 from messages.history import HistoryActivityRequested, Period
 from store.contract import Row

@@ -59,11 +59,6 @@ def _clue(one: Entry, born_on: str, *facts: str) -> str:
     return keyed_hash(born_on or one.row["patient_born_on"], *facts)[:KEY_DIGITS]
 
 
-async def notice(tx: Transaction, after: int, upto: int) -> Noticed:
-    """Compare the records of some messages with all earlier ones."""
-    return await notice_in(tx, Span.of_messages(after, upto))
-
-
 async def notice_in(tx: Transaction, span: Span) -> Noticed:
     """Compare the records of a span with all earlier ones. Only a clue that is new for its holder causes work."""
     rows = await clues.records_in(tx, span)

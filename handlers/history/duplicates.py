@@ -79,12 +79,6 @@ async def compare_new(tx: Transaction) -> Comparison:
     return Comparison(compared, span.upto, by_person, bool(new) or has_records, noticed, span.end)
 
 
-async def write_comparison(tx: Transaction, result: Comparison, *, now: datetime) -> None:
-    """Store the proposals, and what was compared."""
-    for unit in writes_of(result, now=now):
-        await unit(tx)
-
-
 def writes_of(result: Comparison, *, now: datetime) -> Iterator[Callable[[Transaction], Awaitable[None]]]:
     """Yield the transactions that store a result. Only the last moves the search on; repeating the others changes nothing."""
     found = [*sorted(result.found.items()), *(((key, ""), facts) for key, facts in result.noticed.namesakes)]

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import date
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from handlers.policy import Policy
-from handlers.reviews.assessment import Assessed, Span, assess
-from handlers.reviews.clinical_alerts import switched_on
-from handlers.reviews.refills import with_refills
+from handlers.reviews.assessment import Assessed
 from handlers.reviews.supply import Supply, daily_mme
-from handlers.reviews.treatments import DAY
 from messages.history_report import Assessment, Indicator, Thresholds
 from store.reviews.treatments import RecordKey
 
@@ -42,29 +37,6 @@ def rounded_mme(supply: Supply) -> float | None:
     """Return the daily amount of an opioid as a report shows it. None: unknown, or no opioid."""
     mme = daily_mme(supply) if supply.holds("opioid") else None
     return None if mme is None else round(float(mme), 1)
-
-
-def daily_amounts(supplies: Sequence[Supply]) -> Mapping[date, float]:
-    """Return the known morphine milligram equivalents of each day that has any."""
-    amounts: dict[date, float] = defaultdict(float)
-    for one in supplies:
-        if mme := rounded_mme(one):
-            for number in range((one.ends_on - one.starts_on).days + 1):
-                amounts[one.starts_on + DAY * number] += mme
-    return amounts
-
-
-def overlap_days(supplies: Sequence[Supply], today: date) -> int:
-    """Return on how many days until today the patient is known to have had an opioid and a benzodiazepine."""
-    return int(assess("opioid_with_benzodiazepine", supplies, Span(date.min, today), Policy()).highest)
-
-
-def indicators_of(
-    supplies: Sequence[Supply], numbers: Mapping[RecordKey, int], policy: Policy, today: date
-) -> Iterator[Indicator]:
-    """Yield each time in which a threshold was reached until today: the latest first."""
-    used, span = with_refills(supplies), Span(date.min, today)
-    return iter(indicators_in([assess(rule, used, span, policy) for rule in switched_on(policy)], numbers, policy))
 
 
 def indicators_in(assessed: Iterable[Assessed], numbers: Mapping[RecordKey, int], policy: Policy) -> list[Indicator]:

@@ -7,10 +7,11 @@ from datetime import timedelta
 from handlers.context import HandlerContext
 from handlers.dates import moment_text
 from handlers.history.answers import public_key, sealed_answer
-from handlers.history.permission import Asker, reader_of
+from handlers.history.permission import Asker
 from handlers.history.requests import own_request, respond
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.patients import reader_of
 from messages.history import HistoryReportCollected, HistoryRequestDecided, Period
 from store.accounts import accounts
 from store.history import requests

@@ -12,8 +12,7 @@ from handlers.context import HandlerContext
 from handlers.dispensing.originals import read_original
 from handlers.history.matching import is_similar_name
 from handlers.outcomes import Refuse
-from handlers.rights.patients import check_case as check_case  # noqa: PLC0414 - released here
-from handlers.rights.patients import reader_of as reader_of  # noqa: PLC0414 - released here
+from handlers.rights.patients import reader_of
 from handlers.rights.users import Actor
 from handlers.roles import History
 from messages.asap.fields import PLACEHOLDERS

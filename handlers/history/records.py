@@ -6,7 +6,6 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from handlers.accounts.access import active_account
 from handlers.context import AnyContext, HandlerContext
 from handlers.history.answers import answer, answer_again, public_key, sealed_answer, stored_answers
 from handlers.history.release import note_release
@@ -14,6 +13,7 @@ from handlers.history.requests import persons_to_choose, warning_in
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.rights.patients import check_earlier_request
+from handlers.rights.users import active_account
 from handlers.roles import Role
 from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, Period
 from messages.history_report import ListedRequest

@@ -8,7 +8,7 @@ from datetime import date, datetime
 from typing import Final, TypeVar
 
 from handlers.history import cautions
-from handlers.history.fills import PAYMENTS, fill_of, is_for_animal
+from handlers.history.fills import fill_of, is_for_animal
 from handlers.history.indicators import assessment_of, indicators_in, report_policy, thresholds_of
 from handlers.history.oversight import posted_alerts, who_looked
 from handlers.history.people import (
@@ -27,8 +27,6 @@ from messages.history import Criteria, Period
 from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
 from store.contract import Row, Transaction
 from store.operations import unprocessed
-
-__all__ = ["NOTICES", "PAYMENTS", "Registrant", "ReportRequest", "build_report", "list_fills", "with_backlog"]
 
 Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from handlers.context import HandlerContext
 from handlers.history.answers import answer, public_key, sealed_answer
-from handlers.history.permission import Asker, check_may_ask, check_may_copy, reader_of
+from handlers.history.permission import Asker, check_may_ask, check_may_copy
 from handlers.history.release import count_review, keys_without_fills, release, release_again
 from handlers.history.report import with_backlog
 from handlers.history.search import LISTED_MAX, Match, Search
@@ -18,6 +18,7 @@ from handlers.names import all_words
 from handlers.outcomes import Done, Refuse
 from handlers.patient_keys import key_and_part
 from handlers.registry import handles
+from handlers.rights.patients import reader_of
 from handlers.rights.refused_queries import note_refusal
 from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
 from messages.history_report import AnswerOutcome, ListedPerson

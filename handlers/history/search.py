@@ -271,11 +271,6 @@ class Search:
         await self._read([*holders, *(one.patient_key for *_, one in _best(scored))])
 
 
-async def find_persons(tx: Transaction, criteria: Criteria, *, is_animal: bool = False) -> list[Match]:
-    """Return the patients who fit, the exact ones first, then the most similar."""
-    return await (Search(tx).animals(criteria, Animal()) if is_animal else Search(tx).persons(criteria))
-
-
 def _wanted(criteria: Criteria) -> Wanted:
     names = Names.written(criteria.last_name, criteria.first_name)
     return Wanted(names, criteria.date_of_birth.isoformat(), criteria.gender or "", short_zip(criteria.zip or ""))

@@ -6,11 +6,10 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from handlers.accounts.access import active_account
 from handlers.context import AnyContext
 from handlers.lists.reading import OtherOwner
 from handlers.outcomes import Refuse
-from handlers.rights.users import actor_of, check_contact
+from handlers.rights.users import active_account, actor_of, check_contact
 from messages.dispensation import DispensationListRequested
 from messages.message import normalise_address
 from store.accounts import accounts

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Literal
 
-from handlers.accounts.access import has_full_access
 from handlers.accounts.delegates import notify_delegate, supervisor_of
 from handlers.accounts.passwords import expires_on
 from handlers.accounts.suspensions import apply_credentials
@@ -14,6 +13,7 @@ from handlers.registration import notices
 from handlers.registration.form import check_numbers, version_of
 from handlers.registration.transitions import check_ready, close, load_for_step, role_of, save
 from handlers.registry import handles
+from handlers.rights.users import has_full_access
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged, ApprovalSupervisorDecided
 from store.accounts import accounts, credentials, delegates, numbers
 from store.registration import documents, registrations

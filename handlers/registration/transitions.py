@@ -10,23 +10,11 @@ from handlers.context import AnyContext
 from handlers.outcomes import Defer, Refuse
 from handlers.registration import notices
 from handlers.registration.states import STEPS, WAITS_ON_PROGRAMME, Facts, Verdict, missing, state_of
-from handlers.rights.staff import check_administrator
 from handlers.roles import Role
-from messages.message import normalise_address
 from store.accounts import delegates, sessions
 from store.contract import Conflict, Transaction
 from store.registration import agencies, documents, registrations
 from store.registration.registrations import Closed, Registration
-
-
-async def check_may_decide(
-    context: AnyContext, registration: Registration, actor: str, *, field: str = "administrator"
-) -> None:
-    """Refuse the message unless the actor is an administrator, and not the applicant (rule 6)."""
-    if normalise_address(actor) == normalise_address(registration.email):
-        raise Refuse("own_registration", "Nobody decides on their own registration (rule 6).", field=field)
-    await check_administrator(context, actor, field=field)
-
 
 _REFUSALS: Mapping[Verdict, str] = MappingProxyType({
     "already_verified": "The address is verified already.",

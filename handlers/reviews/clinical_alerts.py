@@ -19,11 +19,6 @@ from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.treatments import DAY
 
-__all__ = [
-    "ClinicalAlert", "Level", "Rule", "Supply", "alerts_of", "counted_days", "daily_mme", "in_sequence", "levels_of",
-    "reached", "switched_on",
-]  # fmt: skip
-
 _EXACT = Context(prec=100)
 """Adds daily amounts without rounding, so that taking one away leaves the others as they were."""
 
@@ -55,11 +50,6 @@ class Level(NamedTuple):
     dispensers: int
     is_reached: bool
     prescribers: frozenset[str]
-
-
-def in_sequence(supplies: Sequence[Supply], policy: Policy) -> list[Supply]:  # noqa: ARG001 - as in version 0.1.0
-    """Return the supplies with the days on which they are used, as ``with_refills`` does."""
-    return with_refills(supplies)
 
 
 def alerts_of(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:

@@ -12,17 +12,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 
 from handlers.dates import earliest_days
-from handlers.names import name_words, sound_of, sounds_of
 from handlers.outcomes import Refuse
 from handlers.patient_keys import (
     KEY_DIGITS,
     Person,
-    is_animal,
     key_and_part,
-    keyed_hash,
     part_of,
     patient_key,
-    use_secret,
 )
 from handlers.reviews.namesakes import Entry, entries_in, evidence_of_namesakes, namesakes
 from messages.patient import IdentifyingFacts, NamedPatient
@@ -31,11 +27,6 @@ from store.history import fills
 from store.reviews import patients, treatments
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord, RecordKey
-
-__all__ = [  # with the names that programs for release 0.1.0 import from here
-    "KEY_DIGITS", "Named", "PatientLookup", "Person", "concerned_by", "is_animal", "key_and_part", "key_of", "keyed_hash",
-    "name_words", "named", "part_of", "patient_key", "person_in", "sound_of", "sounds_of", "use_secret",
-]  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from handlers.reviews.namesakes import animal_in
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
 from store.history import identities
-from store.reviews import patients, projection_progress, proposals, rekeying, spans, treatments
+from store.reviews import patients, proposals, rekeying, spans, treatments
 from store.reviews.patients import Decision
 from store.reviews.spans import Position, Span
 
@@ -35,12 +35,6 @@ class Moves:
     records: Sequence[tuple[Row, Person]]
     end: Position | None = None
     """Where the search goes on. Without it, that is the message after ``upto``."""
-
-
-async def find_moves(tx: Transaction, *, after: int, upto: int) -> Moves:
-    """Return the records to move among those of the next messages, each with its patient as it is read now."""
-    last = await projection_progress.page_end(tx, after=after, upto=upto, most=_PAGE_RECORDS)
-    return await _moves_in(tx, Span.of_messages(after, last))
 
 
 async def next_moves(tx: Transaction, *, upto: int) -> Moves:

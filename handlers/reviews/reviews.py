@@ -10,14 +10,12 @@ from handlers.reviews.patient_identity import named, person_in
 from handlers.reviews.persons import known_with
 from handlers.reviews.unread_records import Unread
 from handlers.rights.refused_queries import note_refusal
-from handlers.rights.users import Actor as Actor  # noqa: PLC0414 - released here
 from handlers.rights.users import actor_of
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
 from store.contract import Transaction
 from store.history import identities
 from store.reviews import reviews
 
-CASE = "with_case"
 _NO_FILLS = (
     "No fill of this patient is stored yet. If the patient is not new, check the name and the birth date. "
     "The review counts when the first fill arrives."

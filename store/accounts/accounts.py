@@ -9,7 +9,7 @@ from typing import Literal
 
 from messages.account import AccountProfileChanged
 from messages.message import normalise_address
-from store.accounts import credentials, numbers, terms
+from store.accounts import credentials, terms
 from store.contract import Conflict, Row, Transaction, as_text
 from store.fields import read
 from store.paging import paged
@@ -77,14 +77,6 @@ async def open_account(
 async def get(tx: Transaction, account_id: str) -> Account | None:
     """Return an account, or None."""
     return _account(await tx.row("accounts.one", account_id=account_id))
-
-
-async def find_by_number(tx: Transaction, number: str) -> str | None:
-    """Return the id of the active account with this NPI or DEA number. None if there is none, or two people claim it."""
-    if await numbers.rivals(tx, number):
-        return None
-    holders = await numbers.holders(tx, number)
-    return next((one.registration_id for one in holders if one.state == "active" and not one.is_replaced), None)
 
 
 async def get_for_update(tx: Transaction, account_id: str) -> Account | None:

@@ -121,13 +121,6 @@ async def end_all(tx: Transaction, delegate_id: str, *, now: datetime) -> None:
     await tx.run("delegates.end_all", delegate_id=delegate_id, ended_at=as_text(now))
 
 
-async def roster(tx: Transaction, supervisor_id: str, *, page: int = 500) -> AsyncIterator[Sequence[RosterEntry]]:
-    """Yield the delegates who may act for a supervisor (rule 23)."""
-    after = {"after_id": ("account_id", "")}
-    async for rows in paged(tx, "delegates.roster", page=page, after=after, supervisor_id=supervisor_id):
-        yield [RosterEntry(row["account_id"], row["email"], _name(row)) for row in rows]
-
-
 async def active_delegates(
     tx: Transaction, supervisor_id: str, *, page: int = 500
 ) -> AsyncIterator[Sequence[RosterEntry]]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from decimal import Decimal
@@ -123,14 +123,6 @@ class Dispensed(NamedTuple):
     last_filled_on: str
 
 
-async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> int:
-    """Store drugs and replace those with the same number. Return how many there were. All patients are then counted again."""
-    loaded_at = as_text(now)
-    await tx.insert_all("drugs.put", [_values(Entry(drug, "operator", loaded_at)) for drug in drugs])
-    await request_recount(tx)
-    return len(drugs)
-
-
 async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] | None:
     """Return the monitored drugs among these NDCs. A package goes before its product. Return None if the table is empty."""
     numbers = sorted({number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS]) if number})
@@ -162,20 +154,6 @@ def in_force(entries: Mapping[str, Entry], ndc: str) -> Drug | None:
 @lru_cache(maxsize=4096)
 def _as_package(product: Drug, ndc: str) -> Drug:
     return replace(product, ndc=ndc)
-
-
-async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> AsyncIterator[Sequence[Drug]]:
-    """Yield all drugs by number, page by page."""
-    seen: dict[str, Entry] = {}  # a product sorts before its packages
-    found: list[Drug] = []
-    async for rows in paged(tx, "drugs.listed", page=page, after={"after": ("ndc", "")}, schedule=""):
-        seen |= _by_number(rows)
-        found += [drug for row in rows if (drug := in_force(seen, row["ndc"])) and schedule in ("", drug.schedule)]
-        if len(found) >= page:
-            yield found[:page]
-            del found[:page]
-    if found:
-        yield found
 
 
 async def contents(tx: Transaction) -> Contents:

@@ -62,16 +62,6 @@ async def end(tx: Transaction, ticket: Ticket, act: Act, now: datetime, *, what:
     await tx.run("ticket_targets.end", ticket_no=ticket.no, what=what or "", ended_at=as_text(now), ended_by=act)
 
 
-async def take_due_notices(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[TargetNotice]]:
-    """Yield the notices that are due, page by page. Each is marked as sent, so no other process sends it, too.
-
-    If a target is missed before its warning was sent, there is only the notice that it is missed.
-    """
-    async for due in due_notices(tx, now, page=page):
-        if notices := [one for one, next_notice_at in due if await take_notice(tx, one, next_notice_at, now)]:
-            yield notices
-
-
 async def due_notices(
     tx: Transaction, now: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[tuple[TargetNotice, datetime]]]:

@@ -18,11 +18,6 @@ class Clue(NamedTuple):
     zip: str
 
 
-async def records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
-    """Return the active records that some messages brought."""
-    return await records_in(tx, Span.of_messages(after, upto))
-
-
 async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
     """Return the active records of a span."""
     return await tx.rows("clues.records", **span.parameters)

@@ -77,11 +77,6 @@ async def of_dispenser(tx: Transaction, dispenser: str, *, from_on: date, to_on:
     return Found(await tx.rows("fills.of_dispenser", dispenser=dispenser, **span, most=most), None)
 
 
-async def is_complete(tx: Transaction) -> bool:
-    """Return whether a search covers all records. It does not during a rebuild, or if the projection is very far behind."""
-    return (await searched(tx)).missing is None
-
-
 async def unread(tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date) -> Found:
     """Return the active records that the projection has not read yet, of people who were born on one of these days.
 

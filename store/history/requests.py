@@ -142,12 +142,6 @@ async def waiting(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequenc
         yield [request_from_row(row) for row in rows]
 
 
-async def between(tx: Transaction, from_at: datetime, to_at: datetime) -> Sequence[Request]:
-    """Return the requests that were made between two moments, oldest first."""
-    rows = await tx.rows("history.between", from_at=as_text(from_at), to_at=as_text(to_at))
-    return [request_from_row(row) for row in rows]
-
-
 async def looks(tx: Transaction, *, since: datetime, page: int = 1000) -> AsyncIterator[Sequence[Look]]:
     """Yield who got which patients' fills since a moment, page by page. Only those who treat patients are here."""
     first = await tx.row("history.first_since", since=as_text(since))
@@ -159,11 +153,6 @@ async def looks(tx: Transaction, *, since: datetime, page: int = 1000) -> AsyncI
             for row in rows
             for patient_id in json.loads(row["patient_ids"])
         ]
-
-
-async def expire(tx: Transaction, *, today: date) -> int:
-    """End approved requests whose last day has passed. Return their number."""
-    return await tx.run("history.expire", today=today.isoformat())
 
 
 async def uncollected(tx: Transaction, *, today: date, page: int = 1000) -> AsyncIterator[Sequence[int]]:

@@ -16,10 +16,9 @@ from typing import Final, NamedTuple, cast
 import lz4.block
 
 from messages.codec import unpacked_size
-from messages.envelope import Envelope
+from messages.envelope import Envelope, Key
 from store.contract import Row, Transaction, as_moment, as_text, moment_or_none
 from store.fields import read
-from store.messaging.inbox import Key
 from store.operations import attempt_log
 
 TURN_BYTES: Final = 1024 * 1024

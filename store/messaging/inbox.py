@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, NamedTuple
 
-from messages.envelope import Envelope
-from messages.envelope import Key as Key  # noqa: PLC0414 - released here
+from messages.envelope import Envelope, Key
 from store.contract import Transaction, as_text
 
 State = Literal["done", "refused", "waiting", "dead", "discarded"]

@@ -227,14 +227,6 @@ async def acquit_all(tx: Transaction, outcomes: Sequence[SendingOutcome]) -> Non
         await tx.run("outbox.acquit", no=one.no, attempts=one.attempts, due_at=as_text(one.due_at), reply=one.reply)
 
 
-async def hurry(tx: Transaction, *, operator: Operator, why: str, now: datetime) -> int:
-    """Make all e-mails due now that wait for their next attempt. Return how many."""
-    number = await tx.run("outbox.hurry", now=as_text(now))
-    if number:
-        await record_act(tx, "outbox hurried", f"e-mails: {number}", operator=operator, why=why, now=now)
-    return number
-
-
 async def awaiting_attempt(tx: Transaction, now: datetime) -> list[int]:
     """Return the numbers of the e-mails that wait for their next attempt."""
     return [row["no"] for row in await tx.rows("outbox.awaiting_attempt", now=as_text(now))]

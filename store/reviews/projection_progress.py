@@ -79,11 +79,6 @@ async def horizon(tx: Transaction) -> Horizon:
     return Horizon(newest["seq"], frozenset(row["writer"] for row in await tx.rows("stream.writers")))
 
 
-async def page(tx: Transaction, *, after: int, upto: int, most: int) -> Page:
-    """Return what the next messages changed: about ``most`` records, but always whole messages."""
-    return await page_of(tx, Span.of_messages(after, await page_end(tx, after=after, upto=upto, most=most)))
-
-
 async def page_of(tx: Transaction, span: Span) -> Page:
     """Return the records that a span changed, and the reviews of the messages that it completes."""
     after, last = span.start.seq - 1, span.upto
@@ -91,12 +86,6 @@ async def page_of(tx: Transaction, span: Span) -> Page:
     found = [review_from_row(row) for row in await tx.rows("stream.reviews", after=after, upto=last)]
     late = await tx.rows("stream.without_effect", after=after, upto=last)
     return Page(last, records, found, [row["seq"] for row in late])
-
-
-async def page_end(tx: Transaction, *, after: int, upto: int, most: int) -> int:
-    """Return the last message of a page with about ``most`` records."""
-    end = await tx.row("stream.page_end", after=after, upto=upto, most=most)
-    return upto if end is None else int(end["seq"])
 
 
 async def versions(tx: Transaction, keys: Iterable[RecordKey]) -> Sequence[Row]:

@@ -139,22 +139,6 @@ async def end_for(tx: Transaction, key: str, state: State, decision: Decision) -
         await decide(tx, row["no"], "ended" if row["other_id"] else state, decision)
 
 
-async def passed(tx: Transaction) -> int:
-    """Return the last message in which prescriptions under two persons were looked for."""
-    row = await tx.row("proposals.passed")
-    return 0 if row is None else int(row["passed_seq"])
-
-
-async def pass_to(tx: Transaction, upto: int) -> None:
-    """Store that prescriptions under two persons were looked for up to this message."""
-    await tx.run("proposals.pass_to", upto=upto)
-
-
-async def shared_prescriptions(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
-    """Return prescriptions of some messages that stand under two names or birth dates."""
-    return await shared_prescriptions_in(tx, Span.of_messages(after, upto))
-
-
 async def shared_prescriptions_in(tx: Transaction, span: Span) -> Sequence[Row]:
     """Return prescriptions of a span that stand under two names or birth dates."""
     return await tx.rows("proposals.shared_prescriptions", **span.parameters)

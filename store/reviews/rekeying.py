@@ -25,11 +25,6 @@ async def pass_to(tx: Transaction, upto: int, *, is_last: bool) -> None:
         await tx.run("rekeying.finish")
 
 
-async def records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
-    """Return the records that some messages brought or replaced."""
-    return await records_in(tx, Span.of_messages(after, upto))
-
-
 async def records_in(tx: Transaction, span: Span) -> Sequence[Row]:
     """Return the records that a span brought or replaced."""
     return await tx.rows("rekeying.records", **span.parameters)

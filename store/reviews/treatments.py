@@ -110,11 +110,6 @@ async def months(tx: Transaction) -> list[int]:
     return [row["month"] for row in await tx.rows("treatments.months")]
 
 
-async def drop_month(tx: Transaction, month: int) -> None:
-    """Delete the records of a month."""
-    await tx.run("treatments.drop_month", month=month)
-
-
 async def month_page(tx: Transaction, month: int, *, after: str, limit: int) -> dict[str, bool]:
     """Return the patients of the next ``limit`` records of a month in order, and whether each has treatments."""
     rows = await tx.rows("treatments.month_page", month=month, after=after, limit=limit)
@@ -227,17 +222,6 @@ async def missed_page(tx: Transaction, *, after: _Missed, limit: int) -> dict[_M
 async def drop_missed(tx: Transaction, missed: Iterable[_Missed]) -> None:
     """Delete missed reviews."""
     await tx.run("treatments.drop_missed", missed=json.dumps(sorted(missed)))
-
-
-async def next_missed_day(tx: Transaction, after: str) -> str | None:
-    """Return the next date written that has missed reviews."""
-    row = await tx.row("treatments.next_missed_day", after=after)
-    return None if row is None else str(row["written_on"])
-
-
-async def drop_unfounded(tx: Transaction, day: str) -> None:
-    """Delete missed reviews of one date written that no course lists."""
-    await tx.run("treatments.drop_unfounded", written_on=day)
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from handlers.history.search import find_persons
+from handlers._legacy import find_persons
 from handlers.history.supplies import dispensed_to
 from handlers.policy import Policy
 from messages.history import Criteria

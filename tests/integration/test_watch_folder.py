@@ -10,7 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.helpers.site import site_on, until
-from workers.cli.watch import new_files, send_new_files
+from workers._legacy import new_files
+from workers.cli.watch import send_new_files
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
 

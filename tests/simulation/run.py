@@ -14,8 +14,9 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from handlers.dispensing.drugs import read_drugs
-from handlers.reviews.patient_identity import key_of, use_secret
+from handlers._legacy import read_drugs
+from handlers.patient_keys import use_secret
+from handlers.reviews.patient_identity import key_of
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.dispensing import drugs

@@ -16,7 +16,6 @@ from store.messaging import outbox
 from store.operations import journal, paused, unprocessed
 from store.operations.audit import record_act
 from store.operations.journal import Finding
-from workers.bootstrap import processor_of
 from workers.broker.queue_depths import depths
 from workers.cli.app import AsJson, broker_url, existing_store, moment_of, site_settings, store_of_any_age
 from workers.cli.output import counted, pointer, print_json, progress_bar, say, say_folded
@@ -27,6 +26,7 @@ from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Quarantine
 from workers.consuming.turns import Turns
 from workers.factory import now, operator_of, use_patient_secret
+from workers.running.process import processor_of
 from workers.scheduling.scheduler import Scheduler
 from workers.settings import Settings
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import io
 import time
-from collections.abc import Iterator
 from contextlib import redirect_stdout
 from pathlib import Path
 
@@ -86,13 +85,6 @@ def _report(version: Version, text: str, summary: str) -> None:
 def _printable(text: str) -> str:
     """Return a text on one line. Others choose the names of the files."""
     return "".join(sign if sign.isprintable() else "�" for sign in text)
-
-
-def new_files(folder: Path, now: float) -> Iterator[Path]:
-    """Yield the files whose content has no report. A single look must trust their times to skip those being written."""
-    for version in WatchedFolder(folder, _STATE, settled_seconds=0).look(now).new:
-        if not 0 <= now - version.file.stat().st_mtime < SETTLED_SECONDS:
-            yield version.file
 
 
 def _text(name: str, answer: Answer) -> str:

@@ -19,12 +19,11 @@ import structlog
 from aio_pika.exceptions import PublishError
 
 from handlers.needs import shown_kind
-from messages.envelope import Envelope
+from messages.envelope import Envelope, Key
 from messages.errors import Misconfigured, Transient
 from messages.message import is_private
 from store.contract import Transaction
 from store.messaging import inbox
-from store.messaging.inbox import Key
 from store.operations import journal, unprocessed
 from store.operations.journal import Finding
 from workers.broker.connection import connected, kind_of, to_envelope

@@ -14,12 +14,12 @@ from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
 from handlers.registry import handlers
 from handlers.rights import repeats
 from messages.answer import ANSWER_KIND, Answer
-from messages.envelope import Envelope
+from messages.envelope import Envelope, Key
 from messages.message import kinds
 from store.contract import Transaction, as_moment
 from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason
-from store.messaging.inbox import InboxOutcome, Key, KnownMessage
+from store.messaging.inbox import InboxOutcome, KnownMessage
 from store.messaging.outbox import OutgoingMessage
 from store.operations import attempt_log, audit
 from store.operations.audit import Change

@@ -8,11 +8,10 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import groupby
 
-from messages.envelope import Envelope
+from messages.envelope import Envelope, Key
 from messages.errors import StoreTooSlow
 from store.contract import Transaction
 from store.messaging import inbox
-from store.messaging.inbox import Key
 from store.operations import attempt_log
 from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from messages.envelope import Envelope
+from messages.envelope import Envelope, Key
 from store.contract import Store, Transaction
 from store.messaging import backlog, deferred, inbox
 from store.messaging.backlog import Turn
 from store.messaging.deferred import Deferred
-from store.messaging.inbox import Claimed, Key
+from store.messaging.inbox import Claimed
 from store.operations import attempt_log
 from store.operations.overview import RETRIED
 

@@ -8,7 +8,7 @@ import pytest
 
 from handlers.history import duplicates
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.reviews.patient_identity import Person, part_of, patient_key
+from handlers.patient_keys import Person, part_of, patient_key
 from messages.history_report import Proposal
 from messages.patient import (
     PatientMerged,

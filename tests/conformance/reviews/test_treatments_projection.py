@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from handlers.context import Programme
+from handlers.patient_keys import Person, patient_key
 from handlers.policy import Policy
 from handlers.reviews import backlog
-from handlers.reviews.patient_identity import Person, patient_key
 from handlers.secrets import Vault
 from messages.errors import StoreAway
 from store.contract import Store, Transaction

@@ -7,8 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from store import background
-from store.background import (
+from store import _legacy as background
+from store._legacy import (
+    bulk_work,
     foreground,
     give_way,
     giving_way,
@@ -18,7 +19,7 @@ from store.background import (
     long_read,
     off_the_loop,
 )
-from store.precedence import bulk_work, is_long_reader
+from store.long_reads import is_long_reader
 
 
 async def test_a_background_thread_pauses_until_the_foreground_is_done(monkeypatch):

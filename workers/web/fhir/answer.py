@@ -12,7 +12,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from pydantic import JsonValue
 
-from handlers.history.report import PAYMENTS
+from handlers.history.fills import PAYMENTS
 from messages.history_report import (
     Fill,
     HistoryAnswer,

@@ -14,13 +14,8 @@ from messages.files.documents import not_json
 from messages.history import OTHER_NAMES_MAX, Animal, Criteria, Number, OtherName
 from messages.message import Day, Reference
 from workers.web.fhir.elements import (
-    ACCOUNT,
     ANIMAL,
-    DEA,
-    NPI,
     Address,
-    Coding,
-    Concept,
     Extension,
     Identifier,
     Name,
@@ -31,11 +26,6 @@ from workers.web.fhir.elements import (
 )
 from workers.web.fhir.persons import home_zip, ranked, searched_names
 from workers.web.fhir.users import User, usable
-
-__all__ = [
-    "ACCOUNT", "ANIMAL", "DEA", "NPI", "Address", "Choice", "Coding", "Concept", "Extension", "Identifier", "Name", "Owner",
-    "Parameter", "Parameters", "Patient", "Person", "Practitioner", "Question", "Resource", "read_question",
-]  # fmt: skip
 
 _HUMAN: Final = frozenset({"01", "337915000"})
 """The species in the codes of PMIX and of SNOMED CT."""
@@ -67,10 +57,6 @@ class Person(Resource):
         marks = [one for one in self.extension if one.url == ANIMAL]
         species = [part.concept for one in marks for part in one.extension if part.url == "species"]
         return bool(marks) and _HUMAN.isdisjoint(one.code for concept in species for one in concept.coding)
-
-
-Owner = Patient = Person
-"""The names of release 0.1.0."""
 
 
 class Qualification(Resource):

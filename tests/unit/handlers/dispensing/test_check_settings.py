@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from handlers.dispensing.drugs import read_drugs
+from handlers._legacy import read_drugs
 from handlers.dispensing.parsing import check_rules
 from handlers.policy import Policy
 from messages.asap.reader import check_file

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from handlers.dispensing.drugs import CSV_COLUMNS, product_digits, read_drugs
+from handlers._legacy import read_drugs
+from handlers.dispensing.drugs import CSV_COLUMNS, product_digits
 from handlers.dispensing.exemptions import is_reportable
 from handlers.policy import Policy
 from messages.errors import Invalid

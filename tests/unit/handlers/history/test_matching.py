@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from handlers.history.matching import POINTS_MIN, Names, Wanted, birth_date_points, evidence, is_exact, points
-from handlers.reviews.patient_identity import sounds_of
+from handlers.names import sounds_of
 from store.history.identities import Identity
 
 ROBERT = Identity("1975-05-06", 0, "EXAMPLE-MOORE", "ROBERT", "M", "06103", "key")

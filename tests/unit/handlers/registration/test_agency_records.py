@@ -7,8 +7,8 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.accounts.access import has_full_access
 from handlers.outcomes import DONE, Done, Outcome, Refuse
+from handlers.rights.users import has_full_access
 from messages.approval import ApprovalAdminAuthorised, ApprovalTrainingCompleted
 from store.contract import Transaction
 from store.registration import agencies, registrations

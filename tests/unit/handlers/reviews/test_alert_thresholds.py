@@ -8,7 +8,8 @@ from decimal import Decimal
 
 from handlers.dispensing.ingredients import factors
 from handlers.policy import Policy
-from handlers.reviews.clinical_alerts import ClinicalAlert, Supply, alerts_of, daily_mme
+from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of
+from handlers.reviews.supply import Supply, daily_mme
 from store.dispensing.drugs import Composition, Drug
 
 FIRST = date(2026, 1, 1)

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from handlers import patient_keys
-from handlers.reviews.patient_identity import Person, key_and_part, part_of, patient_key, use_secret
+from handlers.patient_keys import Person, key_and_part, part_of, patient_key, use_secret
 from messages.errors import Misconfigured
 
 ROBIN = Person("O'Brien-Sånchez", "Robin", "1980-01-31", "F", "06103")

@@ -3,8 +3,8 @@
 import asyncio
 import threading
 
-from store.precedence import bulk_work
-from workers.consuming.preparing_threads import PreparingThreads
+from store._legacy import bulk_work
+from workers._legacy import PreparingThreads
 
 
 async def test_a_password_gets_a_thread_while_files_hold_all_of_theirs():

@@ -1,0 +1,19 @@
+"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it."""
+
+from __future__ import annotations
+
+from messages.typed import _PHONE, _ZIP, PHONE_ADVICE, plain_zip, read_phone_with_remark
+
+
+def read_phone(text: str) -> str:
+    """Return a phone number that can be dialed."""
+    if not _PHONE.fullmatch(number := read_phone_with_remark(text)):
+        raise ValueError(PHONE_ADVICE)
+    return number
+
+
+def read_zip(text: str) -> str:
+    """Return a ZIP code of five or nine digits. Zeros that a spreadsheet dropped are not guessed."""
+    if not _ZIP.fullmatch(code := plain_zip(text)):
+        raise ValueError("must be a ZIP code like 06103 or 06103-1234, with its leading zeros")
+    return code

@@ -1,0 +1,370 @@
+"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from datetime import date, datetime
+from typing import ParamSpec, TypeVar
+
+from store.accounts import numbers
+from store.accounts.delegates import RosterEntry, _name
+from store.contract import Row, Transaction, as_text
+from store.dispensing.drugs import Drug, Entry, _by_number, _values, in_force
+from store.help_desk.ticket_targets import TargetNotice, due_notices, take_notice
+from store.history.clues import records_in
+from store.history.fills import searched
+from store.history.requests import Request, request_from_row
+from store.long_reads import long_reads
+from store.operations.audit import Operator, record_act
+from store.paging import paged
+from store.reviews.projection_progress import Page, page_of
+from store.reviews.proposals import shared_prescriptions_in
+from store.reviews.rekeying import records_in as rekeying_records_in
+from store.reviews.spans import Span
+from store.reviews.treatments import request_recount
+
+
+async def find_by_number(tx: Transaction, number: str) -> str | None:
+    """Return the id of the active account with this NPI or DEA number. None if there is none, or two people claim it."""
+    if await numbers.rivals(tx, number):
+        return None
+    holders = await numbers.holders(tx, number)
+    return next((one.registration_id for one in holders if one.state == "active" and not one.is_replaced), None)
+
+
+async def roster(tx: Transaction, supervisor_id: str, *, page: int = 500) -> AsyncIterator[Sequence[RosterEntry]]:
+    """Yield the delegates who may act for a supervisor (rule 23)."""
+    after = {"after_id": ("account_id", "")}
+    async for rows in paged(tx, "delegates.roster", page=page, after=after, supervisor_id=supervisor_id):
+        yield [RosterEntry(row["account_id"], row["email"], _name(row)) for row in rows]
+
+
+QUIET_SECONDS = 0.003
+"""The steps of one request follow each other within this time. A writer in another process tries the lock more often."""
+
+
+_CREDIT_SECONDS_MAX = 1.0  # Enough for the requests that gather behind the largest file.
+
+
+_LONG_SECONDS = 0.02  # After a shorter write, a pause would cost bulk work more than it gives to others.
+
+
+_PAUSE_SHARE, _PAUSE_SECONDS_MAX = 0.05, 0.05  # On a busy machine, another process may need so long to take the lock.
+
+
+_is_bulk = ContextVar("is_bulk", default=False)
+
+
+@contextmanager
+def bulk_work(*, reads_long: bool = False) -> Iterator[None]:
+    """Mark what this task does, and the tasks that it creates. With ``reads_long``, its reads do not delay those of messages."""
+    bulk = _is_bulk.set(True)
+    try:
+        with long_reads(reads_long):
+            yield
+    finally:
+        _is_bulk.reset(bulk)
+
+
+@contextmanager
+def awaited_work() -> Iterator[None]:
+    """Suspend ``bulk_work`` while this task holds something that requests wait for. It must not give way to them then."""
+    bulk = _is_bulk.set(False)
+    try:
+        yield
+    finally:
+        _is_bulk.reset(bulk)
+
+
+def is_bulk() -> bool:
+    """Tell whether this task does bulk work."""
+    return _is_bulk.get()
+
+
+@dataclass(slots=True)
+class Precedence:
+    """Admits one bulk write at a time, when no other work uses the store. So other work waits for one bulk write at most.
+
+    Bulk work never starves, because in all it gives way no longer than it has written.
+    """
+
+    is_request_open: Callable[[], bool] = lambda: False
+    """Tells of work that will soon need the store, such as a login whose password is being hashed."""
+    _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _urgent: int = 0
+    _quiet_at: float = 0.0
+    _credit_seconds: float = 0.0
+
+    def is_anybody_waiting(self) -> bool:
+        """Tell whether other work uses the store, or waits for it."""
+        return self._urgent > 0
+
+    @contextmanager
+    def urgent(self) -> Iterator[None]:
+        """Keep bulk writes waiting during this transaction, and for a moment after it."""
+        self._urgent += 1
+        try:
+            yield
+        finally:
+            self._urgent -= 1
+            self._quiet_at = time.monotonic() + QUIET_SECONDS
+
+    @asynccontextmanager
+    async def bulk_turn(self) -> AsyncIterator[None]:
+        """Wait until a bulk write may begin."""
+        async with self._turn:
+            until = time.monotonic() + self._credit_seconds
+            while (now := time.monotonic()) < until and not self._is_quiet(now):  # noqa: ASYNC110 - quiet is a span of time
+                await asyncio.sleep(QUIET_SECONDS)
+            try:
+                yield
+            finally:
+                ended = time.monotonic()
+                self._credit_seconds = min(max(until - now, 0) + ended - now, _CREDIT_SECONDS_MAX)
+                if ended - now > _LONG_SECONDS:
+                    self._quiet_at = ended + min(max((ended - now) * _PAUSE_SHARE, QUIET_SECONDS), _PAUSE_SECONDS_MAX)
+
+    def _is_quiet(self, now: float) -> bool:
+        return not (self._urgent or now < self._quiet_at or self.is_request_open())
+
+
+async def drop_month(tx: Transaction, month: int) -> None:
+    """Delete the records of a month."""
+    await tx.run("treatments.drop_month", month=month)
+
+
+async def next_missed_day(tx: Transaction, after: str) -> str | None:
+    """Return the next date written that has missed reviews."""
+    row = await tx.row("treatments.next_missed_day", after=after)
+    return None if row is None else str(row["written_on"])
+
+
+async def drop_unfounded(tx: Transaction, day: str) -> None:
+    """Delete missed reviews of one date written that no course lists."""
+    await tx.run("treatments.drop_unfounded", written_on=day)
+
+
+async def take_due_notices(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[TargetNotice]]:
+    """Yield the notices that are due, page by page. Each is marked as sent, so no other process sends it, too.
+
+    If a target is missed before its warning was sent, there is only the notice that it is missed.
+    """
+    async for due in due_notices(tx, now, page=page):
+        if notices := [one for one, next_notice_at in due if await take_notice(tx, one, next_notice_at, now)]:
+            yield notices
+
+
+async def records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
+    """Return the active records that some messages brought."""
+    return await records_in(tx, Span.of_messages(after, upto))
+
+
+async def between(tx: Transaction, from_at: datetime, to_at: datetime) -> Sequence[Request]:
+    """Return the requests that were made between two moments, oldest first."""
+    rows = await tx.rows("history.between", from_at=as_text(from_at), to_at=as_text(to_at))
+    return [request_from_row(row) for row in rows]
+
+
+async def expire(tx: Transaction, *, today: date) -> int:
+    """End approved requests whose last day has passed. Return their number."""
+    return await tx.run("history.expire", today=today.isoformat())
+
+
+async def hurry(tx: Transaction, *, operator: Operator, why: str, now: datetime) -> int:
+    """Make all e-mails due now that wait for their next attempt. Return how many."""
+    number = await tx.run("outbox.hurry", now=as_text(now))
+    if number:
+        await record_act(tx, "outbox hurried", f"e-mails: {number}", operator=operator, why=why, now=now)
+    return number
+
+
+async def passed(tx: Transaction) -> int:
+    """Return the last message in which prescriptions under two persons were looked for."""
+    row = await tx.row("proposals.passed")
+    return 0 if row is None else int(row["passed_seq"])
+
+
+async def pass_to(tx: Transaction, upto: int) -> None:
+    """Store that prescriptions under two persons were looked for up to this message."""
+    await tx.run("proposals.pass_to", upto=upto)
+
+
+async def shared_prescriptions(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
+    """Return prescriptions of some messages that stand under two names or birth dates."""
+    return await shared_prescriptions_in(tx, Span.of_messages(after, upto))
+
+
+Parameters = ParamSpec("Parameters")
+
+
+T = TypeVar("T")
+
+
+_PAUSE_FACTOR = 3  # So bulk work gets a quarter of the time, however busy the process is.
+
+
+_BACKGROUND_PAUSE_SECONDS_MAX = 3.0  # Longer than the transaction of the largest file.
+
+
+@dataclass(slots=True)
+class _Foreground:
+    """The work that others step aside for."""
+
+    running: set[object]
+    locking: set[object]
+    aside: list[object]
+    """Running work that now waits for a background thread."""
+    quiet_at: float = 0.0
+
+
+class _Thread(threading.local):
+    """Whether this thread works in the background, and for how long it may pause."""
+
+    is_background = False
+    credit_seconds = 0.0
+    counted_at = 0.0
+
+
+_foreground, _thread = _Foreground(set(), set(), []), _Thread()
+
+
+_own: ContextVar[object] = ContextVar("own_foreground", default=None)
+
+
+@contextmanager
+def foreground() -> Iterator[None]:
+    """Keep the background threads pausing during this block, and for a moment after it."""
+    _foreground.running.add(token := object())
+    outer = _own.set(token)
+    try:
+        yield
+    finally:
+        _own.reset(outer)
+        _foreground.quiet_at = time.monotonic() + QUIET_SECONDS
+        _foreground.running.discard(token)
+
+
+@contextmanager
+def long_read() -> Iterator[None]:
+    """Make a request's reads bulk work. The request leaves the foreground meanwhile, or they would pause for it."""
+    _foreground.aside.append(token := _own.get())
+    try:
+        with bulk_work(reads_long=True):
+            yield
+    finally:
+        _foreground.aside.remove(token)
+
+
+@contextmanager
+def holding_lock() -> Iterator[None]:
+    """Keep the background threads pausing while bulk work holds a lock, because whoever comes next waits for its end.
+
+    They do not count this pause, since bulk work goes on during it.
+    """
+    _foreground.locking.add(token := object())
+    try:
+        yield
+    finally:
+        _foreground.locking.discard(token)
+
+
+def in_background(function: Callable[Parameters, T], /, *arguments: Parameters.args, **named: Parameters.kwargs) -> T:
+    """Call a function that may pause in ``give_way``. The calling thread must hold nothing that others wait for."""
+    _thread.is_background = True
+    try:
+        return function(*arguments, **named)
+    finally:
+        _thread.is_background = False
+
+
+async def off_the_loop(function: Callable[[], T]) -> T:
+    """Compute for bulk work without blocking the event loop.
+
+    A transaction may await this, because on SQLite it has its own thread anyway. Its function must then not call ``give_way``.
+    """
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return function()
+    return await asyncio.to_thread(in_background, function) if is_bulk() else function()
+
+
+def give_way() -> None:
+    """Pause while there is work in the foreground. Outside ``in_background``, do nothing."""
+    if not _thread.is_background:
+        return
+    if _foreground.locking:
+        _sleep_while(lambda: bool(_foreground.locking), time.monotonic() + _BACKGROUND_PAUSE_SECONDS_MAX)
+    if not is_busy():
+        return
+    worked = time.thread_time() - _thread.counted_at  # A thread that waits for its next job earns no pause.
+    until = time.monotonic() + min(_thread.credit_seconds + worked * _PAUSE_FACTOR, _BACKGROUND_PAUSE_SECONDS_MAX)
+    _sleep_while(is_busy, until)
+    _thread.counted_at, _thread.credit_seconds = time.thread_time(), until - time.monotonic()
+
+
+def giving_way(items: Iterable[T], every: int = 32) -> Iterator[T]:
+    """Yield the items, and give way after every so many. These should take less than a millisecond."""
+    for place, item in enumerate(items, start=1):
+        yield item
+        if not place % every:
+            give_way()
+
+
+def _sleep_while(is_true: Callable[[], bool], until: float) -> None:
+    while is_true() and time.monotonic() < until:
+        time.sleep(QUIET_SECONDS)
+
+
+def is_busy() -> bool:
+    """Tell whether there is work in the foreground."""
+    return bool(_foreground.running.difference(_foreground.aside)) or time.monotonic() < _foreground.quiet_at
+
+
+async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> int:
+    """Store drugs and replace those with the same number. Return how many there were. All patients are then counted again."""
+    loaded_at = as_text(now)
+    await tx.insert_all("drugs.put", [_values(Entry(drug, "operator", loaded_at)) for drug in drugs])
+    await request_recount(tx)
+    return len(drugs)
+
+
+async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> AsyncIterator[Sequence[Drug]]:
+    """Yield all drugs by number, page by page."""
+    seen: dict[str, Entry] = {}  # a product sorts before its packages
+    found: list[Drug] = []
+    async for rows in paged(tx, "drugs.listed", page=page, after={"after": ("ndc", "")}, schedule=""):
+        seen |= _by_number(rows)
+        found += [drug for row in rows if (drug := in_force(seen, row["ndc"])) and schedule in ("", drug.schedule)]
+        if len(found) >= page:
+            yield found[:page]
+            del found[:page]
+    if found:
+        yield found
+
+
+async def is_complete(tx: Transaction) -> bool:
+    """Return whether a search covers all records. It does not during a rebuild, or if the projection is very far behind."""
+    return (await searched(tx)).missing is None
+
+
+async def page(tx: Transaction, *, after: int, upto: int, most: int) -> Page:
+    """Return what the next messages changed: about ``most`` records, but always whole messages."""
+    return await page_of(tx, Span.of_messages(after, await page_end(tx, after=after, upto=upto, most=most)))
+
+
+async def page_end(tx: Transaction, *, after: int, upto: int, most: int) -> int:
+    """Return the last message of a page with about ``most`` records."""
+    end = await tx.row("stream.page_end", after=after, upto=upto, most=most)
+    return upto if end is None else int(end["seq"])
+
+
+async def rekeying_records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
+    """Return the rekeying_records that some messages brought or replaced."""
+    return await rekeying_records_in(tx, Span.of_messages(after, upto))

@@ -1,0 +1,67 @@
+"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import ParamSpec, TypeVar
+
+from store._legacy import in_background, is_bulk
+from workers.cli.watch import _STATE
+from workers.cli.watched_folder import SETTLED_SECONDS, WatchedFolder
+from workers.consuming.processor import Processor
+from workers.consuming.queue_consumer import QueueConsumer
+from workers.running.consumers import RECORDS, Consumers
+from workers.runtime.process import Watchdog
+from workers.settings import Settings
+from workers.web.fhir.question import Person
+
+
+def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -> list[QueueConsumer]:
+    """Return a consumer for each queue, also for dead letters of the broker and for unrouted messages."""
+    build = Consumers(settings, processor, watchdog)
+    others = [consumer for consumer in build.interactive(lambda: None) if consumer.queue != RECORDS]
+    return [*build.bulk(), build.of_reports(RECORDS, build.turns(RECORDS)), *others]
+
+
+def new_files(folder: Path, now: float) -> Iterator[Path]:
+    """Yield the files whose content has no report. A single look must trust their times to skip those being written."""
+    for version in WatchedFolder(folder, _STATE, settled_seconds=0).look(now).new:
+        if not 0 <= now - version.file.stat().st_mtime < SETTLED_SECONDS:
+            yield version.file
+
+
+Parameters = ParamSpec("Parameters")
+
+
+Result = TypeVar("Result")
+
+
+_THREADS = 2  # For each kind of work. Hashing a password needs much memory, and so does parsing a file.
+
+
+class PreparingThreads(ThreadPoolExecutor):
+    """Bulk work has threads of its own, so a password never waits for a file's thread."""
+
+    def __init__(self) -> None:
+        super().__init__(_THREADS, thread_name_prefix="prepare")
+        self._bulk = ThreadPoolExecutor(_THREADS, thread_name_prefix="prepare-bulk")
+
+    def submit(
+        self, function: Callable[Parameters, Result], /, *arguments: Parameters.args, **named: Parameters.kwargs
+    ) -> Future[Result]:
+        """Run the function in a thread for the calling task's kind of work."""
+        if is_bulk():
+            return self._bulk.submit(in_background, partial(function, *arguments, **named))
+        return super().submit(function, *arguments, **named)
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        """End all threads."""
+        self._bulk.shutdown(wait, cancel_futures=cancel_futures)
+        super().shutdown(wait, cancel_futures=cancel_futures)
+
+
+Owner = Patient = Person
+"""The names of release 0.1.0."""
