@@ -20,15 +20,15 @@ from pathlib import Path
 
 from bench.load import record_bodies
 from handlers.context import Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
 from messages.codec import Limits
 from messages.envelope import JSON, Envelope
 from messages.message import GROUPS
+from store.engines.sqlite import open_sqlite
 from store.operations import audit
 from store.operations.audit import Keys
-from store.sqlite import open_sqlite
 from workers.consuming.attempt import Attempt
 from workers.consuming.processor import Processor
 from workers.factory import use_patient_secret

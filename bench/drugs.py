@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from bench.state import person
-from handlers.dispensing.products import completed, is_identified
+from handlers.drugs.products import completed, is_identified
 from messages.history_report import HistoryReport
 from store.contract import Store
 from store.dispensing import drugs

@@ -21,9 +21,9 @@ from bench.figures import Row, Size
 from bench.histories import Site, new_site
 from bench.load import FILE_KIND
 from bench.stage import Stage
-from handlers.names import sounds_of
-from handlers.patient_keys import patient_key
-from handlers.policy import Policy
+from handlers.patients.keys import patient_key
+from handlers.patients.names import sounds_of
+from handlers.program.policy import Policy
 from handlers.reviews.treatments import reminded_on
 from messages.envelope import ASAP, Envelope
 from store.contract import Transaction, Value, is_postgres

@@ -19,7 +19,7 @@ from bench.figures import Row, Size
 from bench.load import FILE_KIND, dea_number, fill
 from bench.stage import Stage
 from handlers.context import Programme
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import Vault
 from messages.history import Criteria
 from store.contract import Store, is_postgres

@@ -23,7 +23,7 @@ from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from messages.message import GROUPS
 from store.contract import Store
-from store.postgres import PostgresStore
+from store.engines.postgres import PostgresStore
 from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database
 from workers.factory import now, open_store

@@ -15,7 +15,7 @@ from urllib.parse import unquote, urlsplit
 
 import aio_pika
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.codec import encode
 from messages.dispensation import DispensationRecordSubmitted, Dispenser, Patient, Prescriber
 from messages.envelope import ASAP, JSON

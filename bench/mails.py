@@ -14,9 +14,9 @@ from bench.stage import Stage
 from bench.usage import cpu_seconds
 from messages.errors import Misconfigured
 from store.contract import as_moment
+from store.engines.sqlite import open_sqlite
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
-from store.sqlite import open_sqlite
 from workers import factory
 
 _SETTINGS = {"PMP_TRANSPORT": "smtp", "PMP_SMTP_HOST": "127.0.0.1", "PMP_SMTP_TLS": "none"}

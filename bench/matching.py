@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from itertools import combinations
 from pathlib import Path
 
-from handlers.history.duplicates import is_same_street, street_of
-from handlers.history.matching import POINTS_MIN, Names, Wanted, evidence, is_exact, points
-from handlers.history.search import LISTED_MAX
-from handlers.names import sound_of, sounds_of
-from store.history.identities import Identity
+from handlers.patients.duplicates import is_same_street, street_of
+from handlers.patients.matching import POINTS_MIN, Names, Wanted, evidence, is_exact, points
+from handlers.patients.names import sound_of, sounds_of
+from handlers.patients.search import LISTED_MAX
+from store.patients.identities import Identity
 
 
 @dataclass

@@ -20,7 +20,7 @@ import aio_pika
 from bench.load import user
 from messages.errors import Misconfigured
 from messages.message import GROUPS
-from store.sqlite import open_sqlite
+from store.engines.sqlite import open_sqlite
 
 _DEADLINE_SECONDS = 600.0
 _PMP = ("-c", "import sys; from workers.cli import main; sys.exit(main())")

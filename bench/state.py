@@ -14,9 +14,9 @@ from itertools import islice
 from typing import Final
 
 from bench.load import dea_number, made_at
-from handlers.names import sound_of, sounds_of
-from handlers.patient_keys import Person, patient_key
-from handlers.policy import Policy
+from handlers.patients.keys import Person, patient_key
+from handlers.patients.names import sound_of, sounds_of
+from handlers.program.policy import Policy
 from handlers.reviews.treatments import course_of, join, with_reviews
 from messages.envelope import Envelope
 from store.contract import Store, Transaction, Value

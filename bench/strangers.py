@@ -18,9 +18,9 @@ from itertools import accumulate, combinations
 from pathlib import Path
 from typing import Final
 
-from handlers.history.matching import POINTS_MIN, Names, Wanted, evidence, points
-from handlers.names import sounds_of
-from store.history.identities import Identity
+from handlers.patients.matching import POINTS_MIN, Names, Wanted, evidence, points
+from handlers.patients.names import sounds_of
+from store.patients.identities import Identity
 
 PERSONS: Final = 1_000_000
 QUESTIONS: Final = 2_000

@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from handlers.sweeps import sweeps
-from store.sqlite import open_sqlite
+from store.engines.sqlite import open_sqlite
 from workers.factory import now, programme_of
 from workers.scheduling.scheduler import Scheduler
 from workers.settings import load_settings

@@ -17,7 +17,7 @@ from bench.usage import peak_mib
 from messages.asap.stream import records_of
 from messages.errors import Misconfigured
 from messages.fill_columns import COLUMNS, EXTRACTED_AT, cells_in
-from messages.identifiers import npi_is_valid
+from messages.values.identifiers import npi_is_valid
 from tests.helpers.vendor import PHARMACY, account, spreadsheet
 
 _FILE_RECORDS: Final = 500

@@ -12,9 +12,9 @@ from pathlib import Path
 from bench.figures import Row, Size
 from bench.stage import Stage
 from messages.errors import Misconfigured
+from store.engines.sqlite import open_sqlite
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
-from store.sqlite import open_sqlite
 from workers import factory
 
 _WAITING = 600

@@ -14,8 +14,8 @@ from pathlib import Path
 
 from handlers.lists.owners import READERS
 from handlers.lists.reading import readable
-from handlers.needs import HELP
-from handlers.policy import Policy
+from handlers.operations.needs import HELP
+from handlers.program.policy import Policy
 from handlers.registry import handlers
 from handlers.sweeps import ChoreSweep, IntervalSweep, Sweep, sweeps
 from messages.message import Message, kinds
@@ -26,7 +26,7 @@ from notifier.catalogue import catalogue
 from notifier.pages import PAGES, SECRET_PAGES
 from workers.cli.commands import COMMANDS, EXITS
 from workers.settings.descriptions import fields, shown
-from workers.specifications import asyncapi, openapi
+from workers.web.specifications import asyncapi, openapi
 
 ROOT = Path(__file__).resolve().parents[1]
 _BLOCK = re.compile(r"(<!-- table: ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)

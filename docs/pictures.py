@@ -15,9 +15,9 @@ from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.site_at_night import at_night
 from tests.portal.chromium import fill, press
 from tests.portal.served import served_site
-from workers.consuming.rehearsal import Rehearsal
 from workers.local import sample_site
 from workers.local.example_drugs import start_with_examples
+from workers.operating.rehearsal import Rehearsal
 
 FOLDER: Final = Path(__file__).with_name("pictures")
 NOW: Final = datetime(2026, 12, 17, 8, 12, 5, tzinfo=UTC)

@@ -8,19 +8,19 @@ from dataclasses import replace
 from datetime import date, datetime
 
 from handlers.context import AnyContext
-from handlers.dispensing.drugs import DrugFiles
-from handlers.dispensing.strengths import STRENGTHS, strengths_of
-from handlers.history.clues import Noticed, notice_in
-from handlers.history.duplicates import Comparison, writes_of
+from handlers.drugs.strengths import STRENGTHS, strengths_of
+from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import indicators_in, rounded_mme
-from handlers.history.search import Match, Search
 from handlers.outcomes import Refuse
-from handlers.policy import Policy
+from handlers.patients.clues import Noticed, notice_in
+from handlers.patients.duplicates import Comparison, writes_of
+from handlers.patients.rekeying import _PAGE_RECORDS, Moves, _moves_in
+from handlers.patients.search import Match, Search
+from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span as IndicatorsSpan
 from handlers.reviews.assessment import assess
 from handlers.reviews.clinical_alerts import switched_on
 from handlers.reviews.refills import with_refills
-from handlers.reviews.rekeying import _PAGE_RECORDS, Moves, _moves_in
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
 from handlers.rights.staff import check_administrator
@@ -28,8 +28,8 @@ from messages.account import AccountPasswordSet
 from messages.files.tables import Table
 from messages.history import Animal, Criteria
 from messages.history_report import Indicator
-from messages.identifiers import NDC_DIGITS
 from messages.message import normalise_address
+from messages.values.identifiers import NDC_DIGITS
 from store.accounts import accounts
 from store.contract import Transaction
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug

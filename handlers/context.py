@@ -10,9 +10,9 @@ from typing import Any, Generic
 from pydantic import JsonValue
 from typing_extensions import TypeVar
 
-from handlers.policy import Policy
-from handlers.publishers import Publishers
-from handlers.roles import Roles, standard_roles
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
+from handlers.program.roles import Roles, standard_roles
 from handlers.secrets import Vault
 from messages.envelope import Envelope
 from messages.lists.programme import Office

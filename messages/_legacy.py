@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from messages.typed import _PHONE, _ZIP, PHONE_ADVICE, plain_zip, read_phone_with_remark
+from messages.values.typed import _PHONE, _ZIP, PHONE_ADVICE, plain_zip, read_phone_with_remark
 
 
 def read_phone(text: str) -> str:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from messages.formats import Format
 from messages.history import AnswerKey
 from messages.message import Day, Items, Message, Moment, Part, Reference, codes, from_text, person
 from messages.results import StoredCards
 from messages.rights import allow
+from messages.values.formats import Format
 
 CardNumber = Annotated[
     str,

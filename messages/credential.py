@@ -6,7 +6,6 @@ from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, Field, ValidationError, model_validator
 
-from messages.formats import Format
 from messages.message import (
     ANY_CASE,
     Day,
@@ -25,6 +24,7 @@ from messages.message import (
 )
 from messages.results import AppliedCredential, AppliedRoster
 from messages.rights import allow
+from messages.values.formats import Format
 
 Number = Annotated[
     str,

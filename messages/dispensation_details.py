@@ -8,8 +8,8 @@ from typing import Annotated
 
 from pydantic import BeforeValidator, Field, StringConstraints
 
-from messages.formats import Format
 from messages.message import Day, OrBlank, Part
+from messages.values.formats import Format
 
 Code = Annotated[
     str,

@@ -6,7 +6,6 @@ from typing import Annotated, Literal
 
 from pydantic import model_validator
 
-from messages.formats import Format
 from messages.message import (
     Day,
     Dea,
@@ -25,7 +24,8 @@ from messages.message import (
 )
 from messages.results import RegisteredDispenser
 from messages.rights import allow
-from messages.typed import plain_number
+from messages.values.formats import Format
+from messages.values.typed import plain_number
 
 Number = Annotated[
     str,

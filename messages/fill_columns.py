@@ -20,9 +20,9 @@ from messages.asap.stream import OLD_VERSION, CutRecord
 from messages.asap.table import table
 from messages.asap.values import Memo, iso_date
 from messages.files.text import UTF_8
-from messages.identifiers import NCPDP_LENGTH, NDC_DIGITS, is_digits
 from messages.record_layout import JSON_NAMES, VERSION
-from messages.typed import read_date
+from messages.values.identifiers import NCPDP_LENGTH, NDC_DIGITS, is_digits
+from messages.values.typed import read_date
 
 INGREDIENTS: Final = "ingredients"
 """The ingredients of a compound, as the JSON list that a record has."""

@@ -6,7 +6,6 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator
 
-from messages.formats import Format
 from messages.message import (
     Day,
     Email,
@@ -26,7 +25,8 @@ from messages.message import (
 from messages.registration import Sha256
 from messages.results import DisallowedQuery
 from messages.rights import allow
-from messages.typed import plain_registrant
+from messages.values.formats import Format
+from messages.values.typed import plain_registrant
 
 Coordinate = Annotated[
     str, Format(r"^[A-Za-z0-9_-]{43}$", "must be 32 bytes in base64url without padding (43 characters)")

@@ -6,7 +6,6 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field, JsonValue, StringConstraints, model_validator
 
-from messages.formats import Format
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
 from messages.lists.accounts import ListedAccount
@@ -19,6 +18,7 @@ from messages.lists.today import TodaySection
 from messages.message import Day, Email, Line, Message, Moment, OrBlank, Reference, ShortLine, codes, person
 from messages.registration import Applicant
 from messages.rights import allow
+from messages.values.formats import Format
 
 ListName = Literal[
     "account",

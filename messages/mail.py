@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from messages.formats import Format
 from messages.message import Email, Message, Moment, Prose, codes, person
 from messages.rights import allow
+from messages.values.formats import Format
 
 Permanence = Literal["permanent", "transient"]
 MailStatus = Annotated[str, Format(r"^[245]\.[0-9]{1,3}\.[0-9]{1,3}$", "must be a status like 5.1.1")]

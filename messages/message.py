@@ -28,10 +28,10 @@ from pydantic_core import CoreSchema, PydanticCustomError, PydanticKnownError, c
 
 import messages
 from messages.envelope import JSON
-from messages.formats import Format
-from messages.identifiers import FIRST_YEAR
 from messages.rights import Rights
-from messages.typed import (
+from messages.values.formats import Format
+from messages.values.identifiers import FIRST_YEAR
+from messages.values.typed import (
     PHONE_ADVICE,
     PHONE_PATTERN,
     plain_phone,

@@ -6,11 +6,11 @@ from typing import Annotated, Literal
 
 from pydantic import Field, model_validator
 
-from messages.formats import Format
 from messages.history import AnswerKey
 from messages.message import Day, Email, Items, Message, OrBlank, Part, Prose, Reference, ShortLine, Zip, codes, person
 from messages.results import MergedPatient, OnePatient, SeparatePatients
 from messages.rights import allow
+from messages.values.formats import Format
 
 PatientKey = Annotated[str, Format(r"^[0-9a-f]{32}$", "must have 32 hexadecimal digits in lower case (0 to 9, a to f)")]
 """The key that the programme computes from the identifying facts."""

@@ -6,7 +6,6 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, Field, StringConstraints, model_validator
 
-from messages.formats import Format
 from messages.message import (
     AnyDay,
     Email,
@@ -26,6 +25,7 @@ from messages.message import (
     publishes,
 )
 from messages.rights import allow
+from messages.values.formats import Format
 
 DocumentName = Literal["identity_form", "photo_id", "other"]
 """The notarised identity form, a copy of a photo ID, or another document that was asked for (rule 4)."""

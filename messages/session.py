@@ -6,10 +6,10 @@ import hashlib
 from datetime import date
 from typing import Annotated, Literal
 
-from messages.formats import Format
 from messages.message import Email, Message, Reference, Result, Sealed, codes, person, publishes
 from messages.results import RefusedLogin
 from messages.rights import allow
+from messages.values.formats import Format
 
 SessionHash = Annotated[
     str, Format(r"^[0-9a-f]{64}$", "must have 64 hexadecimal digits in lower case (0 to 9, a to f)")

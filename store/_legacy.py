@@ -16,16 +16,16 @@ from store.accounts import numbers
 from store.accounts.delegates import RosterEntry, _name
 from store.contract import Row, Transaction, as_text
 from store.dispensing.drugs import Drug, Entry, _by_number, _values, in_force
+from store.engines.long_reads import long_reads
 from store.help_desk.ticket_targets import TargetNotice, due_notices, take_notice
-from store.history.clues import records_in
 from store.history.fills import searched
 from store.history.requests import Request, request_from_row
-from store.long_reads import long_reads
 from store.operations.audit import Operator, record_act
 from store.paging import paged
+from store.patients.clues import records_in
+from store.patients.proposals import shared_prescriptions_in
+from store.patients.rekeying import records_in as rekeying_records_in
 from store.reviews.projection_progress import Page, page_of
-from store.reviews.proposals import shared_prescriptions_in
-from store.reviews.rekeying import records_in as rekeying_records_in
 from store.reviews.spans import Span
 from store.reviews.treatments import request_recount
 

@@ -14,7 +14,7 @@ import pytest
 import structlog
 from hypothesis import HealthCheck, settings
 
-from handlers.patient_keys import use_secret
+from handlers.patients.keys import use_secret
 from tests.helpers import forked
 from tests.helpers.databases import create_tables
 from tests.helpers.declared import undeclared, watch_handlers

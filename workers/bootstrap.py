@@ -9,7 +9,7 @@ from typing import Literal
 
 import structlog
 
-from handlers.links import with_links_opened
+from handlers.secrets.links import with_links_opened
 from messages.errors import Misconfigured
 from notifier.render import Renderer
 from store.messaging.recipients import RecipientRules
@@ -19,12 +19,12 @@ from workers.broker.intake import CHECK_SECONDS, IntakeCheck
 from workers.broker.topology import plan
 from workers.broker.wake import WakeListener, call_relays
 from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.journal import refuse_unrecovered_backup
-from workers.consuming.notes import NotedStore
 from workers.consuming.processor import Processor
 from workers.consuming.queue_consumer import Consumer, until_consuming
 from workers.factory import management_of, renderer_of, transport_of
-from workers.key_uses import warn_of_missing_keys
+from workers.operating.key_uses import warn_of_missing_keys
+from workers.recovery.journal import refuse_unrecovered_backup
+from workers.recovery.notes import NotedStore
 from workers.running.bulk_process import BulkProcess
 from workers.running.bulk_work import BulkWork
 from workers.running.consumers import Consumers

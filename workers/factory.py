@@ -11,17 +11,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from handlers.context import Programme
-from handlers.patient_keys import use_secret
-from handlers.publishers import Publishers
-from handlers.roles import load_roles
+from handlers.patients.keys import use_secret
+from handlers.program.publishers import Publishers
+from handlers.program.roles import load_roles
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from messages.lists.programme import Office
 from notifier.address import WARRANTY, Sender
 from store.contract import Store, is_postgres
+from store.engines.sqlite import open_sqlite
 from store.operations.audit import Operator
-from store.reviews import patients
-from store.sqlite import open_sqlite
+from store.patients import patients
 from workers.broker.findings import Finding
 from workers.broker.management import Management, vhost_of
 from workers.broker.topology import plan
@@ -44,7 +44,7 @@ async def open_store(settings: Settings) -> AsyncIterator[Store]:
     where = settings.store.get_secret_value()
     store: Store
     if is_postgres(where):
-        from store.postgres import open_postgres
+        from store.engines.postgres import open_postgres
 
         store = await open_postgres(where, tls=postgres_tls(where, settings.unverified_hosts))
     else:

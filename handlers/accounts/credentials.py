@@ -14,8 +14,8 @@ from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
-from messages.identifiers import dea_is_valid
-from messages.typed import read_npi, split_dea
+from messages.values.identifiers import dea_is_valid
+from messages.values.typed import read_npi, split_dea
 from store.accounts import accounts, credentials
 from store.accounts.credentials import CredentialStatus
 

@@ -8,10 +8,10 @@ from handlers.accounts.passwords import open_sealed
 from handlers.accounts.sessions import begin, check_still_running, check_unused, new_user
 from handlers.accounts.signed_in import reports_for_pharmacy
 from handlers.context import HandlerContext, PrepareContext
-from handlers.links import Link, hash_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.staff import is_named
+from handlers.rights.administrators import is_named
+from handlers.secrets.links import Link, hash_of, new_link
 from messages.session import SessionLinkOpened, SessionLinkRequested
 from store.accounts import entry_links, sessions
 from store.contract import Conflict

@@ -9,17 +9,16 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from handlers import one_time_codes
 from handlers.accounts.current_password import check_current, compare_current, read_current
 from handlers.accounts.lockout import count_failure
 from handlers.accounts.passwords import CheckedPassword, open_sealed
 from handlers.accounts.suspensions import record
 from handlers.context import AnyContext, Context, HandlerContext, PrepareContext
-from handlers.one_time_codes import RECOVERY_CODES, recovery_hash, without_separators
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
-from handlers.secrets import SealBroken, Vault
+from handlers.secrets import SealBroken, Vault, one_time_codes
+from handlers.secrets.one_time_codes import RECOVERY_CODES, recovery_hash, without_separators
 from handlers.sweeps import change
 from messages.account import AccountFactorAdded, AccountFactorRemoved
 from store.accounts import accounts, factors, logins, sessions

@@ -8,10 +8,10 @@ from datetime import date, timedelta
 from handlers.accounts.current_password import check_current, compare_current, read_current
 from handlers.accounts.passwords import CheckedPassword, NewPassword, expires_on, hash_new_password, open_sealed
 from handlers.context import AnyContext, HandlerContext, PrepareContext
-from handlers.links import Link, is_secret_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
+from handlers.secrets.links import Link, is_secret_of, new_link
 from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
 from store.accounts import accounts, applicants, logins, reset_links, sessions
 from store.accounts.accounts import Account

@@ -7,7 +7,7 @@ from datetime import date, timedelta
 
 from handlers.context import Context, PrepareContext
 from handlers.outcomes import Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import Contents, SealBroken
 
 _COMMON = frozenset(

@@ -8,11 +8,11 @@ from handlers.accounts.current_password import check_current, compare_current, r
 from handlers.accounts.passwords import CheckedPassword, open_sealed
 from handlers.accounts.suspensions import record
 from handlers.context import HandlerContext, PrepareContext
-from handlers.dates import moment_text
-from handlers.links import Link, is_secret_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.program.dates import moment_text
 from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
+from handlers.secrets.links import Link, is_secret_of, new_link
 from messages.account import (
     AccountEligibilityKept,
     AccountEmailChangeConfirmed,

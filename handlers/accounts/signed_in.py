@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from handlers.context import Context
+from handlers.program.roles import Role
+from handlers.rights.administrators import is_administrator, is_named
 from handlers.rights.users import has_full_access, is_barred
-from handlers.roles import Role
-from handlers.staff import is_administrator, is_named
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms
 from store.accounts.accounts import Account

@@ -8,8 +8,8 @@ from datetime import date, timedelta
 from types import MappingProxyType
 from typing import get_args
 
-from handlers.dates import is_business_day, next_business_day
-from handlers.policy import Policy
+from handlers.program.dates import is_business_day, next_business_day
+from handlers.program.policy import Policy
 from store.contract import Transaction
 from store.dispensing import dispensers
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period, Report

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.dates import counted, day_text
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
 from handlers.dispensing.deadlines import Overdue, listed_to_administrators
-from handlers.dispensing.unknown_drugs import unknown_drugs
+from handlers.drugs.unknown_drugs import unknown_drugs
+from handlers.program.dates import counted, day_text
 from store.dispensing import submissions
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones

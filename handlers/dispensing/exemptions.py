@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Literal
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.dispensing.dispensers import Facility
 from store.dispensing.drugs import Drug
 

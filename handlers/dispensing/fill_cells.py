@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 from typing import Final
 
-from handlers.dispensing.originals import read_ingredients, read_whole_original
 from handlers.dispensing.register_checks import EXEMPT
+from handlers.patients.originals import read_ingredients, read_whole_original
 from messages.asap.values import iso_date
 from messages.fill_columns import AS_IS, COLUMNS, DATES, EXEMPTION, FIELDS, INGREDIENT_FIELDS, INGREDIENTS, FillRows
-from messages.identifiers import NPI_LENGTH, is_digits
+from messages.values.identifiers import NPI_LENGTH, is_digits
 from store.contract import Row
 from store.dispensing.registrants import Registrant
 

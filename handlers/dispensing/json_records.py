@@ -10,7 +10,7 @@ from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
 from handlers.dispensing.parsing import Detail, ReadSubmission, check_rules, open_error, patients_in, runs_of
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
 from messages.asap.faults import Finding, Ledger, Subject, printable
@@ -21,8 +21,8 @@ from messages.asap.severities import CheckRules
 from messages.asap.table import clean_values
 from messages.asap.values import ContentDigest, Memo, Pharmacy, Status, canonical_quantity, iso_date
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
-from messages.identifiers import normalise_ndc, prescribing_number
 from messages.record_layout import JSON_NAMES, VERSION, folded, to_segment, to_segments
+from messages.values.identifiers import normalise_ndc, prescribing_number
 from store.contract import as_text
 from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.registrants import Registrant, registrant_of

@@ -11,15 +11,15 @@ from itertools import groupby
 from types import MappingProxyType
 from typing import NamedTuple
 
-from handlers.dispensing.patients_by_sound import patients_by_sound
-from handlers.policy import Policy
+from handlers.patients.by_sound import patients_by_sound
+from handlers.program.policy import Policy
 from messages.asap.faults import Fault
 from messages.asap.fields import species_of
 from messages.asap.reader import Reading
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules, Setting
 from messages.asap.values import NUMBER_MAX, Header, Memo, Pharmacy, Record, Status, ZeroReport
-from messages.identifiers import prescribing_number
+from messages.values.identifiers import prescribing_number
 from store.contract import as_text
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError

@@ -11,11 +11,11 @@ from datetime import date
 from functools import cache
 
 from handlers.context import Programme
-from handlers.dates import day_text
 from handlers.dispensing.deadlines import KIND_OF_TYPE, due_on
 from handlers.dispensing.exemptions import FACILITY_OF_TYPE, exemption_of, is_reportable
 from handlers.dispensing.parsing import Detail
-from handlers.policy import Policy
+from handlers.program.dates import day_text
+from handlers.program.policy import Policy
 from messages.asap.faults import Finding
 from messages.asap.fields import NO_FINDINGS
 from messages.asap.severities import CheckRules

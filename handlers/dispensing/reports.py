@@ -9,11 +9,11 @@ from typing import Any
 from pydantic import JsonValue
 
 from handlers.context import HandlerContext
-from handlers.dates import moment_text
 from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.parsing import ReadSubmission
 from handlers.dispensing.register_checks import Source
 from handlers.outcomes import Done, Refuse
+from handlers.program.dates import moment_text
 from messages.asap.faults import Fault, pharmacy_label, printable
 from messages.asap.report import FileReport, Form, PharmacyCounts
 from messages.asap.values import Pharmacy

@@ -8,10 +8,10 @@ from datetime import timedelta
 from pydantic import JsonValue
 
 from handlers.context import Context, Programme
-from handlers.dates import is_business_day
 from handlers.dispensing.deadlines import Overdue, overdue
 from handlers.dispensing.parsing import check_rules
 from handlers.dispensing.reports import label
+from handlers.program.dates import is_business_day
 from handlers.sweeps import daily
 from store.dispensing import dispensers, publishers, submissions
 from store.dispensing.submissions import UncorrectedSubmission

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
-from handlers.conduct_cases import announce_case, publish_step
 from handlers.context import HandlerContext
 from handlers.help_desk.states import NEXT_OF_CASE
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.conduct_cases import announce_case, publish_step
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from store.accounts import addresses
 from store.help_desk import conduct

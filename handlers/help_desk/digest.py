@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from handlers.dates import day_text
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.program.dates import day_text
 from store.help_desk import conduct, ticket_targets, tickets
 
 

@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import Final, get_args
 
 from handlers.outcomes import Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.ticket import Category
 from store.help_desk.conduct import Act as CaseAct
 from store.help_desk.conduct import State as CaseState

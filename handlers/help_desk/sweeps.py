@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator
 from datetime import datetime
 from functools import partial
 
-from handlers.conduct_cases import raise_case
 from handlers.context import Context
-from handlers.dates import moment_text
 from handlers.help_desk.states import category_name
-from handlers.staff import administrators_to_tell, on_call_to_tell
+from handlers.program.dates import moment_text
+from handlers.rights.administrators import administrators_to_tell, on_call_to_tell
+from handlers.rights.conduct_cases import raise_case
 from handlers.sweeps import change, every
 from store.help_desk.ticket_targets import TargetNotice, due_notices, take_notice
 from store.messaging import dead_letters

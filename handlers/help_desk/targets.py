@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, timedelta
 
-from handlers.dates import is_business_day
-from handlers.policy import Policy
+from handlers.program.dates import is_business_day
+from handlers.program.policy import Policy
 from messages.ticket import Category
 from store.help_desk.ticket_targets import TargetName, TargetTimes
 

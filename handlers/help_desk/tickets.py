@@ -10,12 +10,12 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from handlers.context import HandlerContext
-from handlers.dates import moment_text, next_opening
 from handlers.help_desk.states import category_name, next_state, reopen_until
 from handlers.help_desk.targets import promise
 from handlers.outcomes import DONE, Defer, Done, Refuse
+from handlers.program.dates import moment_text, next_opening
 from handlers.registry import handles
-from handlers.staff import administrators_to_tell, on_call_to_tell
+from handlers.rights.administrators import administrators_to_tell, on_call_to_tell
 from messages.message import normalise_address
 from messages.ticket import (
     TicketAnswered,

@@ -1,1 +1,1 @@
-"""Find a patient, and answer with the prescription history (rules 80 to 119)."""
+"""Answer with a patient's prescription history (rules 80 to 119)."""

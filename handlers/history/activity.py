@@ -14,9 +14,9 @@ from handlers.history.permission import Asker, are_own, check_question
 from handlers.history.release import release_again, report_request, send_report
 from handlers.history.report import list_fills
 from handlers.history.requests import find_known, new_request, store
-from handlers.history.search import persons_of
 from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by, shown_to
 from handlers.outcomes import Done, Refuse
+from handlers.patients.search import persons_of
 from handlers.registry import handles
 from handlers.reviews.treatments import DAY
 from handlers.rights.patients import reader_of

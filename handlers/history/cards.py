@@ -12,7 +12,7 @@ from handlers.history.answers import public_key
 from handlers.history.permission import check_can_answer
 from handlers.history.sealing import seal
 from handlers.outcomes import DONE, Done
-from handlers.patient_keys import keyed_hash
+from handlers.patients.keys import keyed_hash
 from handlers.registry import handles
 from messages.card import CardChecked, CardRosterReceived
 from messages.history_report import HistoryAnswer

@@ -7,8 +7,8 @@ from datetime import date
 from typing import Final
 
 from handlers.history.supplies import Dispensed, Dispensings
+from handlers.patients.namesakes import stray_animal_in
 from handlers.reviews.assessment import Assessed, Span
-from handlers.reviews.namesakes import stray_animal_in
 from messages.history_report import Caution, Fill, HistoryReport, Similar
 from store.reviews.treatments import RecordKey
 

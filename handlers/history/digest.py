@@ -8,14 +8,14 @@ from datetime import datetime
 
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
 from handlers.history.treating import Treating, has_many_looks, untreated_patients
-from handlers.names import name_words
+from handlers.patients.names import name_words
 from messages.history import Criteria
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.history import requests
 from store.history.requests import Request
+from store.patients import proposals
 from store.registration import registrations
-from store.reviews import proposals
 
 _USERS_MAX, _GUESSES_MAX = 5, 20
 

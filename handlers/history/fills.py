@@ -7,11 +7,11 @@ from datetime import date
 from types import MappingProxyType
 from typing import Final, get_args
 
-from handlers.dispensing.doses import unit_of
+from handlers.drugs.doses import unit_of
 from handlers.history.indicators import rounded_mme
 from handlers.history.people import Written, identity_key
 from handlers.history.supplies import Dispensed
-from handlers.reviews.namesakes import animal_in
+from handlers.patients.namesakes import animal_in
 from handlers.reviews.supply import day_in, stated_schedules
 from messages.asap.values import iso_date
 from messages.history_report import Class, Fill, Identity, Pharmacy, Prescriber

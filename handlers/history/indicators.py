@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.reviews.assessment import Assessed
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history_report import Assessment, Indicator, Thresholds

@@ -5,11 +5,11 @@ from __future__ import annotations
 from datetime import timedelta
 
 from handlers.context import HandlerContext
-from handlers.dates import moment_text
 from handlers.history.answers import public_key, sealed_answer
 from handlers.history.permission import Asker
 from handlers.history.requests import own_request, respond
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.program.dates import moment_text
 from handlers.registry import handles
 from handlers.rights.patients import reader_of
 from messages.history import HistoryReportCollected, HistoryRequestDecided, Period

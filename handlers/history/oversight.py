@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from handlers.patient_keys import KEY_DIGITS, key_and_part
-from handlers.policy import Policy
-from handlers.reviews.persons import owned_by
+from handlers.patients.keys import KEY_DIGITS, key_and_part
+from handlers.patients.persons import owned_by
+from handlers.program.policy import Policy
 from messages.history_report import Access, PostedAlert
 from store.contract import Transaction, as_moment
 from store.history import releases
-from store.reviews import alerts, patients
+from store.patients import alerts, patients
 
 _ACCESS_MAX: Final = 2000
 _NO_PART: Final = "-"

@@ -8,14 +8,14 @@ from functools import lru_cache
 from itertools import groupby
 
 from handlers.dispensing.deadlines import owed_after
-from handlers.dispensing.originals import Original
 from handlers.history.supplies import Dispensed
-from handlers.names import repaired
-from handlers.patient_keys import Person
-from handlers.policy import Policy
-from handlers.reviews.namesakes import animal_in, animal_named, middle_words
+from handlers.patients.keys import Person
+from handlers.patients.names import repaired
+from handlers.patients.namesakes import animal_in, animal_named, middle_words
+from handlers.patients.originals import Original
+from handlers.program.policy import Policy
 from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPatient, Similar
-from messages.identifiers import NCPDP_LENGTH
+from messages.values.identifiers import NCPDP_LENGTH
 from store.contract import Transaction
 from store.dispensing import dispensers, registrants
 from store.dispensing.registrants import written_address

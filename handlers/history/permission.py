@@ -9,12 +9,12 @@ from types import MappingProxyType
 from typing import Any, Final, Literal, get_args
 
 from handlers.context import HandlerContext
-from handlers.dispensing.originals import read_original
-from handlers.history.matching import is_similar_name
 from handlers.outcomes import Refuse
+from handlers.patients.matching import is_similar_name
+from handlers.patients.originals import read_original
+from handlers.program.roles import History
 from handlers.rights.patients import reader_of
 from handlers.rights.users import Actor
-from handlers.roles import History
 from messages.asap.fields import PLACEHOLDERS
 from messages.history import HistoryCopyRequested, HistoryRequested, Period
 from messages.history_report import Audience

@@ -13,15 +13,16 @@ from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.people import identities_of, pharmacies_of, prescribers_of, reported_patient
 from handlers.history.supplies import Dispensed, dispensed_to
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.patient_keys import key_and_part, part_of
-from handlers.policy import Policy
+from handlers.patients.keys import key_and_part, part_of
+from handlers.patients.namesakes import entries_in, namesakes
+from handlers.program.policy import Policy
 from handlers.registry import handles
-from handlers.reviews.namesakes import entries_in, namesakes
 from messages.history_report import Proposal, ProposedPerson
 from messages.patient import PatientMixReported, PatientProposalsListed
 from store.contract import Transaction
 from store.history import requests
-from store.reviews import patients, proposals, treatments
+from store.patients import patients, proposals
+from store.reviews import treatments
 
 _PAGE: Final = 20
 _RECENT: Final = timedelta(days=90)

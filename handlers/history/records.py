@@ -11,10 +11,10 @@ from handlers.history.answers import answer, answer_again, public_key, sealed_an
 from handlers.history.release import note_release
 from handlers.history.requests import persons_to_choose, warning_in
 from handlers.outcomes import Done, Refuse
+from handlers.program.roles import Role
 from handlers.registry import handles
 from handlers.rights.patients import check_earlier_request
 from handlers.rights.users import active_account
-from handlers.roles import Role
 from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, Period
 from messages.history_report import ListedRequest
 from store.accounts import accounts

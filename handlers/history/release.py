@@ -11,7 +11,7 @@ from handlers.history.answers import answer, answer_again
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Done, Refuse
-from handlers.patient_keys import Person, key_and_part, patient_key
+from handlers.patients.keys import Person, key_and_part, patient_key
 from handlers.reviews.reviews import key_without_sex
 from messages.history import Animal, Criteria
 from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, Similar

@@ -20,7 +20,7 @@ from handlers.history.people import (
     with_duties,
 )
 from handlers.history.supplies import Dispensed, Dispensings, dispensed_to, shown_to
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.reviews.assessment import Assessed, Span, assess
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history import Criteria, Period

@@ -13,10 +13,10 @@ from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.permission import Asker, check_may_ask, check_may_copy
 from handlers.history.release import count_review, keys_without_fills, release, release_again
 from handlers.history.report import with_backlog
-from handlers.history.search import LISTED_MAX, Match, Search
-from handlers.names import all_words
 from handlers.outcomes import Done, Refuse
-from handlers.patient_keys import key_and_part
+from handlers.patients.keys import key_and_part
+from handlers.patients.names import all_words
+from handlers.patients.search import LISTED_MAX, Match, Search
 from handlers.registry import handles
 from handlers.rights.patients import reader_of
 from handlers.rights.refused_queries import note_refusal
@@ -24,7 +24,7 @@ from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPers
 from messages.history_report import AnswerOutcome, ListedPerson
 from store.history import requests
 from store.history.requests import Request
-from store.reviews import patients, proposals
+from store.patients import patients, proposals
 
 _ADVICE: Final = {
     "no-data": "No fills were found for this person. Another spelling of the name may find the patient.",

@@ -7,16 +7,16 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Final
 
-from handlers.dispensing.originals import Original, read_original
 from handlers.outcomes import Refuse
+from handlers.patients.originals import Original, read_original
+from handlers.patients.persons import owned_by
+from handlers.patients.unread_records import Unread
 from handlers.patients.written_forms import identity_in
-from handlers.policy import Policy
-from handlers.reviews.persons import owned_by
+from handlers.program.policy import Policy
 from handlers.reviews.projection import record_in
 from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus
-from handlers.reviews.unread_records import Unread
 from store.contract import Row, Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug, Knowledge

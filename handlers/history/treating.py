@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Final
 
 from handlers.digest import DigestContext
-from handlers.patient_keys import KEY_DIGITS
+from handlers.patients.keys import KEY_DIGITS
 from store.accounts import accounts
 from store.dispensing import dispensers
 from store.history import requests

@@ -10,14 +10,14 @@ from handlers.context import AnyContext
 from handlers.history.permission import are_own
 from handlers.lists import owners
 from handlers.lists.reading import newest_first, oldest_first, shown
-from handlers.names import repaired
-from handlers.reviews.persons import owned_by
+from handlers.patients.names import repaired
+from handlers.patients.persons import owned_by
 from handlers.reviews.projection import record_in
 from handlers.rights.users import actor_of
 from messages.list import DueReview, ListedPatient, PostedAlert, RaisedAlert
 from store.contract import Row
 from store.history import fills
-from store.reviews import patients
+from store.patients import patients
 
 _YEAR: Final = timedelta(days=366)
 _FILLS_MAX: Final = 500

@@ -8,7 +8,7 @@ from handlers.accounts.passwords import weaknesses
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.reading import computed
-from handlers.roles import Role
+from handlers.program.roles import Role
 from messages.lists.programme import ListedProgramme, OfferedRole, PasswordRules, Step
 from store.accounts import terms
 from store.contract import Row

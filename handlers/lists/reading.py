@@ -15,7 +15,7 @@ from handlers.dispensing.deadlines import overdue_cover
 from handlers.history.answers import public_key
 from handlers.history.sealing import seal
 from handlers.outcomes import Done, Refuse
-from handlers.patient_keys import key_and_part
+from handlers.patients.keys import key_and_part
 from handlers.registry import handles
 from messages.dispensation import DispensationListRequested
 from messages.history_report import Shown

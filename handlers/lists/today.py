@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.dates import day_text
 from handlers.digest import DigestContext, Rows, Section, kept_rows, sections
 from handlers.lists import owners
 from handlers.lists.reading import computed
+from handlers.program.dates import day_text
 from messages.lists.today import TodayRow, TodaySection
 from store.accounts import accounts, numbers
 from store.contract import Row, Transaction

@@ -9,10 +9,10 @@ from math import ceil
 
 from pydantic import JsonValue
 
-from handlers import needs
 from handlers.context import Context
 from handlers.digest import DigestContext, keep_rows, sections
-from handlers.staff import administrators_to_tell
+from handlers.operations import needs
+from handlers.rights.administrators import administrators_to_tell
 from handlers.sweeps import ChoreSweep, change, daily, every
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs

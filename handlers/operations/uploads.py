@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from handlers.context import HandlerContext
-from handlers.dates import counted
 from handlers.outcomes import DONE, Done
+from handlers.program.dates import counted
 from handlers.registry import handles
 from messages.dispensation import DispensationUploadsDelayed
 from store.operations import failures

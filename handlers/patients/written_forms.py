@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from handlers.names import repaired
-from handlers.patient_keys import Person, is_animal, patient_key, short_zip
+from handlers.patients.keys import Person, is_animal, patient_key, short_zip
+from handlers.patients.names import repaired
 from store.contract import Row
-from store.history.identities import Identity
+from store.patients.identities import Identity
 
 
 def identity_in(row: Row, key: str = "") -> Identity:

@@ -11,14 +11,14 @@ from itertools import chain
 from handlers.accounts.delegates import supervisors_of
 from handlers.accounts.passwords import hash_first_password, open_sealed
 from handlers.context import AnyContext, HandlerContext, PrepareContext
-from handlers.links import hash_of, new_link
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.program.roles import Role
 from handlers.registration import notices
 from handlers.registration.form import accepted_form, check_consent
 from handlers.registration.states import Facts, state_of
 from handlers.registration.transitions import close, load_for_step, role_of, save
 from handlers.registry import handles
-from handlers.roles import Role
+from handlers.secrets.links import hash_of, new_link
 from messages.errors import FieldFault
 from messages.registration import (
     Applicant,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
-from handlers.dates import day_text
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.program.dates import day_text
 from handlers.registration.states import Lateness, lateness
 from store.accounts import numbers
 from store.registration import agencies, registrations

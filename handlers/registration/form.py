@@ -14,11 +14,11 @@ from typing import Final
 from handlers.accounts.numbers import LABELS, check_unused
 from handlers.context import Context
 from handlers.outcomes import Refuse
-from handlers.roles import Role
+from handlers.program.roles import Role
 from messages.errors import FieldFault
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.registration import Applicant, Consent
-from messages.typed import read_dea, read_ncpdp, read_npi, read_phone_with_remark, read_prescriber_dea, split_dea
+from messages.values.typed import read_dea, read_ncpdp, read_npi, read_phone_with_remark, read_prescriber_dea, split_dea
 from store.accounts import numbers, terms
 from store.accounts.credentials import normalise_number
 from store.accounts.numbers import Identity

@@ -8,10 +8,10 @@ from datetime import timedelta
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.dates import moment_text
-from handlers.links import Link
+from handlers.program.dates import moment_text
+from handlers.program.roles import Role
 from handlers.registration.states import Facts, expires_on, wanted_documents, wanted_of_applicant
-from handlers.roles import Role
+from handlers.secrets.links import Link
 from messages.registration import RegistrationSubmitted
 from store.accounts.accounts import Account
 from store.accounts.delegates import SupervisorLink

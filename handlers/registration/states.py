@@ -12,8 +12,8 @@ from datetime import date, datetime, timedelta
 from types import MappingProxyType
 from typing import Literal, cast, get_args
 
-from handlers.policy import Policy
-from handlers.roles import Role
+from handlers.program.policy import Policy
+from handlers.program.roles import Role
 from messages.errors import FieldFault
 from store.registration.documents import Document
 from store.registration.registrations import Closed

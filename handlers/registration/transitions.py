@@ -8,9 +8,9 @@ from types import MappingProxyType
 
 from handlers.context import AnyContext
 from handlers.outcomes import Defer, Refuse
+from handlers.program.roles import Role
 from handlers.registration import notices
 from handlers.registration.states import STEPS, WAITS_ON_PROGRAMME, Facts, Verdict, missing, state_of
-from handlers.roles import Role
 from store.accounts import delegates, sessions
 from store.contract import Conflict, Transaction
 from store.registration import agencies, documents, registrations

@@ -1,1 +1,1 @@
-"""Patients, treatments, review duties and clinical alerts."""
+"""Treatments, review duties and clinical alerts."""

@@ -13,7 +13,7 @@ from datetime import date
 from itertools import accumulate, permutations
 from operator import attrgetter
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import Level, Rule, counted_days, levels_of, reached
 from handlers.reviews.refills import WAITING_SHARE
 from handlers.reviews.supply import Supply, daily_mme

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import TypeVar
 
-from handlers.names import sounds_of
+from handlers.patients.names import sounds_of
 from handlers.patients.written_forms import identity_in
 from handlers.reviews.projection import record_in
-from store.history.identities import IdentityRow
+from store.patients.identities import IdentityRow
 from store.reviews.projection_progress import Page
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord, RecordKey

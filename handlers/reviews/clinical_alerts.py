@@ -14,7 +14,7 @@ from itertools import groupby, pairwise
 from operator import attrgetter, itemgetter
 from typing import Literal, NamedTuple
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.treatments import DAY

@@ -6,20 +6,20 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date
 
-from handlers.dispensing.originals import read_original
-from handlers.policy import Policy
+from handlers.patients.lookup import PatientLookup
+from handlers.patients.namesakes import differing_in
+from handlers.patients.originals import read_original
+from handlers.patients.persons import known_under
+from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of, counted_days, switched_on
-from handlers.reviews.namesakes import differing_in
-from handlers.reviews.patient_identity import PatientLookup
-from handlers.reviews.persons import known_under
 from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
 from store.dispensing.drugs import knowledge_of
 from store.dispensing.extracts import is_imported
+from store.patients.alerts import Crossing
 from store.reviews import supplies, treatments
-from store.reviews.alerts import Crossing
 from store.reviews.treatments import PatientRecord, RecordKey, Treatment, month_of
 
 _SCHEDULES_EDITION, _ALERTS_EDITION = "2", "2"

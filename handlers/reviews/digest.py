@@ -5,7 +5,8 @@ from __future__ import annotations
 from datetime import timedelta
 
 from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
-from store.reviews import alerts, reviews, treatments
+from store.patients import alerts
+from store.reviews import reviews, treatments
 
 _MISSED_DAYS = 30
 

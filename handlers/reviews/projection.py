@@ -15,17 +15,18 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 
-from handlers.dates import earliest_days
-from handlers.patient_keys import Person, is_animal, patient_key
-from handlers.policy import Policy
+from handlers.patients.keys import Person, is_animal, patient_key
+from handlers.patients.lookup import concerned_by
+from handlers.program.dates import earliest_days
+from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import switched_on
 from handlers.reviews.crossings import crossings_of, rules_of
-from handlers.reviews.patient_identity import concerned_by
 from handlers.reviews.schedules import Supplied, with_schedules
 from handlers.reviews.treatments import course_of, join, plus, with_reviews
 from store.contract import Row, Transaction
-from store.reviews import alerts, patients, projection_progress, reviews, treatments
-from store.reviews.alerts import Crossing
+from store.patients import alerts, patients
+from store.patients.alerts import Crossing
+from store.reviews import projection_progress, reviews, treatments
 from store.reviews.reviews import Review
 from store.reviews.treatments import Mark, PatientRecord, RecordKey, Treatment, month_of
 

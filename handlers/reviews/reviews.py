@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.patient_keys import Person, patient_key
+from handlers.patients.keys import Person, patient_key
+from handlers.patients.lookup import named, person_in
+from handlers.patients.persons import known_with
+from handlers.patients.unread_records import Unread
 from handlers.registry import handles
-from handlers.reviews.patient_identity import named, person_in
-from handlers.reviews.persons import known_with
-from handlers.reviews.unread_records import Unread
 from handlers.rights.refused_queries import note_refusal
 from handlers.rights.users import actor_of
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
 from store.contract import Transaction
-from store.history import identities
+from store.patients import identities
 from store.reviews import reviews
 
 _NO_FILLS = (

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from handlers.dispensing.originals import read_original
-from handlers.dispensing.products import completed
+from handlers.drugs.products import completed
+from handlers.patients.originals import read_original
 from handlers.reviews.supply import stated_schedules
 from handlers.reviews.treatments import SCHEDULES
 from store.contract import Transaction

@@ -9,9 +9,9 @@ from decimal import Decimal
 from types import MappingProxyType
 from typing import Final, Literal
 
-from handlers.dispensing.doses import Dose, daily_dose
-from handlers.dispensing.originals import Original, read_ingredients
-from handlers.dispensing.products import completed, is_identified
+from handlers.drugs.doses import Dose, daily_dose
+from handlers.drugs.products import completed, is_identified
+from handlers.patients.originals import Original, read_ingredients
 from handlers.reviews.treatments import DAY, plus
 from messages.asap.values import canonical_quantity
 from messages.history_report import UNKNOWN_DAYS_MAX

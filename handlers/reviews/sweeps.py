@@ -10,7 +10,8 @@ from handlers.context import Context
 from handlers.reviews.treatments import reminded_on
 from handlers.sweeps import daily
 from store.operations import sweep_runs
-from store.reviews import alerts, reviews, treatments
+from store.patients import alerts
+from store.reviews import reviews, treatments
 from store.reviews.reviews import Prescriber
 from store.reviews.treatments import ReviewCounts
 

@@ -12,7 +12,7 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import Final
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.reviews.treatments import PatientRecord, Treatment
 
 SCHEDULES: Final = frozenset({"II", "III", "IV", "V"})

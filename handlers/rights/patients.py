@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from handlers.context import AnyContext
 from handlers.outcomes import Refuse
+from handlers.program.roles import History
 from handlers.rights.users import Actor, active_account, actor_of, has_full_access
-from handlers.roles import History
 from store.accounts import accounts
 from store.history import requests
 from store.reviews import reviews

@@ -6,9 +6,9 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
-from handlers.conduct_cases import raise_case
 from handlers.context import HandlerContext
 from handlers.outcomes import Refuse
+from handlers.rights.conduct_cases import raise_case
 from store.reviews import reviews
 
 _SUSPICIOUS = frozenset({"no_active_case", "no_queries", "number_of_another"})

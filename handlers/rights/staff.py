@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from handlers.context import Context
 from handlers.outcomes import Refuse
-from handlers.staff import held_by, is_administrator, is_allowed, is_named
+from handlers.rights.administrators import held_by, is_administrator, is_allowed, is_named
 
 
 async def check_administrator(context: Context, address: str, field: str = "administrator") -> None:

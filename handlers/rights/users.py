@@ -8,7 +8,7 @@ from typing import Final
 
 from handlers.context import AnyContext, Context
 from handlers.outcomes import Defer, Refuse
-from handlers.roles import Role
+from handlers.program.roles import Role
 from store.accounts import accounts, addresses, delegates
 from store.accounts.accounts import Account
 from store.contract import Transaction

@@ -8,9 +8,9 @@ from datetime import date
 from handlers.accounts.suspensions import apply_credentials, record
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import Outcome, Refuse
+from handlers.program.roles import Role, Roles
 from handlers.registration.form import accepted_form
 from handlers.registry import handles
-from handlers.roles import Role, Roles
 from handlers.switching.tally import RowRefused, row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportAccounts, ImportDelegates, ImportedAccount, ImportedLink

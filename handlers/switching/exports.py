@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import Any, Final
 
 from handlers.dispensing.fill_cells import cells_of
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.switching.patient_names import patients_named
 from messages import fill_columns
 from messages.files.formulas import escaped

@@ -17,7 +17,7 @@ from handlers.context import HandlerContext, PrepareContext
 from handlers.dispensing.parsing import Run, patients_in, runs_in
 from handlers.dispensing.register_checks import EXEMPT, LATE, RegisterChecks, Source, load_register_checks
 from handlers.outcomes import Outcome
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.registry import handles
 from handlers.switching.tally import RowRefused, Tally
 from messages.asap.blocks import read_pharmacy

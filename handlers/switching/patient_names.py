@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from datetime import date
 
-from handlers.patient_keys import Person, is_animal, key_and_part
-from handlers.reviews.namesakes import entry_in
+from handlers.patients.keys import Person, is_animal, key_and_part
+from handlers.patients.namesakes import entry_in
 from messages.patient import IdentifyingFacts
 from store.contract import Transaction
 from store.history import fills

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Outcome
+from handlers.patients.lookup import named, person_in
 from handlers.registry import handles
-from handlers.reviews.patient_identity import named, person_in
 from handlers.reviews.reviews import other_key
 from handlers.switching.accounts import role_of
 from handlers.switching.tally import RowRefused, row_by_row

@@ -9,7 +9,7 @@ from messages.asap.faults import Finding, described, shown_code
 from messages.asap.fields import FieldChecks
 from messages.asap.severities import CheckRules
 from messages.asap.values import NUMBER_MAX, Memo, canonical_quantity
-from messages.identifiers import is_digits, normalise_ndc
+from messages.values.identifiers import is_digits, normalise_ndc
 
 NDC, COMPOUND, CANNABIS = "01", "06", "07"
 _OTHER_CODES = frozenset({"02", "03", "04", "05"})  # UPC, HRI, UPN, DIN

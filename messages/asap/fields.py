@@ -10,7 +10,7 @@ from types import MappingProxyType
 from messages.asap.faults import Finding, described, shown, shown_code
 from messages.asap.table import Field, table
 from messages.asap.values import NUMBER_MAX, Memo, is_time
-from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
+from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 
 # Other checks cover these fields, so checks R13 and R15 skip them.
 _OWN_CHECK = frozenset({"TH03", "TH07", "DSP01", "DSP02", "DSP04", "DSP06", "DSP09", "DSP10", "DSP13", "CDI04"})

@@ -13,8 +13,8 @@ from typing import Final
 
 from messages.asap.fields import ANIMAL
 from messages.asap.table import named
-from messages.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
-from messages.typed import plain_number, plain_zip, split_dea
+from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
+from messages.values.typed import plain_number, plain_zip, split_dea
 
 BLANKS: Final = " \t\u00a0"
 _WHOLE: Final = re.compile(r"([0-9]+)\.0+")

@@ -12,7 +12,7 @@ from typing import Any, Literal, NamedTuple, get_args
 
 from messages.asap.table import VERSIONS
 from messages.errors import Misconfigured
-from messages.identifiers import NDC_DIGITS
+from messages.values.identifiers import NDC_DIGITS
 
 Severity = Literal["file", "error", "warning"]
 Setting = Literal["file", "error", "warning", "off"]

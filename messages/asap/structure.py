@@ -11,7 +11,7 @@ from messages.asap.frame import Frame
 from messages.asap.severities import CheckRules
 from messages.asap.table import table
 from messages.asap.values import NUMBER_MAX, ContentDigest, Header
-from messages.identifiers import is_digits
+from messages.values.identifiers import is_digits
 
 # The segments that may follow each segment (TH > IS > PHA > PAT > DSP > PRE, CDI, AIR; TP closes PHA, TT closes TH).
 FOLLOWERS: Mapping[str, frozenset[str]] = MappingProxyType(

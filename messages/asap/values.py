@@ -11,7 +11,7 @@ from hashlib import blake2b
 from typing import Literal, NamedTuple, TypeVar
 
 from messages.asap.faults import Fault, pharmacy_label
-from messages.identifiers import FIRST_YEAR, is_digits
+from messages.values.identifiers import FIRST_YEAR, is_digits
 
 Status = Literal["new", "revise", "void"]
 V = TypeVar("V")

@@ -9,7 +9,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final
 
-from messages.typed import read_date
+from messages.values.typed import read_date
 
 _ROUNDED: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\t\r\n]+")

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from messages.identifiers import NCPDP_LENGTH, is_digits
 from messages.import_ import ImportAccounts, ImportDelegates, ImportDispensers, ImportLicenses, ImportReviews
 from messages.sheets.cells import LOST_ZEROS, plain
 from messages.sheets.sheet import Sheet
+from messages.values.identifiers import NCPDP_LENGTH, is_digits
 
 
 def ncpdp(text: str) -> str:

@@ -10,7 +10,7 @@ from typing import Literal
 
 from messages.message import normalise_address
 from messages.registration import Applicant
-from messages.typed import plain_number
+from messages.values.typed import plain_number
 from store.accounts.suspensions import Suspension
 from store.contract import Row, Transaction, Value, as_text
 from store.fields import read

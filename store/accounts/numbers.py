@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from messages.identifiers import DEA_LENGTH
 from messages.message import normalise_address
 from messages.registration import Applicant
+from messages.values.identifiers import DEA_LENGTH
 from store.accounts.credentials import normalise_number
 from store.contract import Row, Transaction
 

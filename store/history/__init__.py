@@ -1,1 +1,1 @@
-"""The tables of patients' histories: identities, requests and stored answers."""
+"""The tables of patients' histories: requests and stored answers."""

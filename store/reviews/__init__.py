@@ -1,1 +1,1 @@
-"""The tables of patients, reviews, treatments and alerts."""
+"""The tables of reviews and treatments, and the progress of the projection."""

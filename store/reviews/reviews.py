@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import NamedTuple
 
-from messages.identifiers import prescribing_number
+from messages.values.identifiers import prescribing_number
 from store.contract import Row, Transaction, as_text
 from store.paging import paged
 

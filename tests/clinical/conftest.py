@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from tests.clinical.clinic import Clinic
 from tests.helpers.databases import create_tables
 from tests.helpers.histories import OFFICE, Office

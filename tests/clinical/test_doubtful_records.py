@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from handlers._legacy import write_comparison
-from handlers.history.duplicates import compare_new
+from handlers.patients.duplicates import compare_new
 from messages.patient import PatientMergeDeclined
 from tests.clinical import products as p
 from tests.clinical.clinic import day

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from store.contract import Store
-from store.postgres import open_postgres
-from store.sqlite import open_sqlite
+from store.engines.postgres import open_postgres
+from store.engines.sqlite import open_sqlite
 from tests.helpers.reused_database import ReusedDatabase
 
 OpenStore = Callable[[], Awaitable[Store]]

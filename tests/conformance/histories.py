@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 import structlog
 
-from handlers.patient_keys import use_secret
+from handlers.patients.keys import use_secret
 from handlers.reviews import backlog
 from messages.errors import StoreAway
 from store.contract import Store

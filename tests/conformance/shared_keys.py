@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Any, cast
 
 from handlers.outcomes import Done, Outcome
-from handlers.patient_keys import Person, part_of, patient_key
+from handlers.patients.keys import Person, part_of, patient_key
 from messages.patient import NamedPatient, PatientMerged, PatientRejoined, PatientSplit, PatientToldApart
 from messages.review import ReviewRecorded
 from store.contract import Store

@@ -8,10 +8,10 @@ from datetime import date
 
 import pytest
 
-from store import sqlite
 from store.contract import Transaction
 from store.dispensing import dispensers
 from store.dispensing.dispensers import OverdueDispenser
+from store.engines import sqlite
 from store.statements import Engine, migrations
 from tests.conformance.conftest import OpenStore
 from tests.conformance.examples import claim_messages, received_message

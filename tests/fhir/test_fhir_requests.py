@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from handlers.roles import standard_roles
+from handlers.program.roles import standard_roles
 from messages.history import HistoryRequested
 from messages.review import ReviewCaseOpened
 from store.accounts import accounts, credentials

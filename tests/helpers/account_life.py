@@ -8,8 +8,8 @@ from typing import Any
 
 from handlers.context import Context
 from handlers.digest import DigestContext, Rows, sections
-from handlers.links import with_links_opened
 from handlers.outcomes import Done, Outcome, Refuse
+from handlers.secrets.links import with_links_opened
 from handlers.sweeps import ChoreSweep, sweeps
 from messages.account import AccountLoginAttempted, AccountLoginFailed, AccountSuspended
 from messages.credential import CredentialChanged

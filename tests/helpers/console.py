@@ -14,17 +14,17 @@ from typing import Any
 from playwright.async_api import Browser as Chromium
 from playwright.async_api import Page, async_playwright
 
-from handlers.needs import HELP
+from handlers.operations.needs import HELP
 from store.contract import Store
 from tests.helpers.tools import libraries_in, unpacked
 from tests.helpers.web import Browser
-from workers.consuming.rehearsal import Rehearsal
 from workers.factory import programme_of
+from workers.operating.rehearsal import Rehearsal
+from workers.serving.serve import bound, serve
 from workers.settings import Settings, load_settings
 from workers.web.console.app import ROUTES, console_app
 from workers.web.console.sessions import RIGHTS, Sessions
 from workers.web.console.visit import Site
-from workers.web.serve import bound, serve
 from workers.web.snapshot import Snapshots
 
 ROOT = Path(__file__).parents[2]

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from store.contract import Store, Transaction
-from store.postgres import PostgresStore
-from store.sqlite import SqliteStore, _migrate, open_sqlite
+from store.engines.postgres import PostgresStore
+from store.engines.sqlite import SqliteStore, _migrate, open_sqlite
 
 T = TypeVar("T")
 

@@ -18,7 +18,7 @@ from messages.errors import Permanent
 from messages.events import OF_SWEEPS, events, events_of
 from messages.message import declared, kinds
 from messages.problems import problems
-from workers.specifications import payload_of, result_type, sealed_content
+from workers.web.specifications import payload_of, result_type, sealed_content
 
 undeclared: set[str] = set()
 """What the running test must fail for. Raising would not do: a worker takes an exception for a failed attempt."""

@@ -6,8 +6,8 @@ import zlib
 from datetime import UTC, date, datetime
 from functools import cache
 
-from messages.identifiers import dea_is_valid, npi_is_valid
 from messages.registration import Applicant, Consent, RegistrationSubmitted
+from messages.values.identifiers import dea_is_valid, npi_is_valid
 from notifier.address import Sender
 from notifier.render import Renderer
 from store.accounts import accounts, delegates

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit, urlunsplit
 import asyncpg
 
 from messages.errors import Misconfigured
-from store.postgres import open_postgres
+from store.engines.postgres import open_postgres
 from workers.local.container import container
 from workers.local.private import Node, Say, private_node
 

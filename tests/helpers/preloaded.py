@@ -15,7 +15,7 @@ for engine in ("sqlite", "postgres"):
     import_module("store.statements").statements(engine)
 import_module("store.operations.effects").lasting_inserts()
 import_module("handlers.sweeps").sweeps()
-import_module("handlers.roles").standard_roles()
-import_module("handlers.policy").Policy().holidays.get("2026-01-01")
+import_module("handlers.program.roles").standard_roles()
+import_module("handlers.program.policy").Policy().holidays.get("2026-01-01")
 gc.freeze()  # A collection would copy every page of memory.
 gc.enable()

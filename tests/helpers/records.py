@@ -11,7 +11,7 @@ from typing import Any
 from handlers.context import Programme
 from handlers.dispensing.records import record_submitted_all
 from handlers.outcomes import Done, Outcome
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import Vault
 from messages.codec import Limits, decode
 from messages.envelope import Envelope

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from store.contract import Transaction, as_text
 from store.dispensing import drugs

@@ -1,7 +1,7 @@
 """Short functions to sign in on the bench, with or without a second factor."""
 
-from handlers.one_time_codes import code_at
 from handlers.outcomes import Refuse
+from handlers.secrets.one_time_codes import code_at
 from messages.account import AccountFactorAdded, AccountLoginAttempted
 from messages.session import SessionChecked, SignedIn, session_hash
 from tests.unit.handlers.bench import PASSWORD

@@ -6,7 +6,7 @@ import json
 import random
 from datetime import datetime, timedelta
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from messages.envelope import Envelope
 from store.contract import Transaction, as_text

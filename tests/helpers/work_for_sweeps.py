@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from handlers.context import Programme
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import AnySweep, IntervalSweep, sweeps
 from messages.lists.accounts import NO_PASSWORD_ON
 from store.contract import Store, as_text
-from store.postgres import PostgresStore
+from store.engines.postgres import PostgresStore
 from tests.helpers.databases import change, rows
 
 NOW = datetime(2026, 6, 16, 15, tzinfo=UTC)  # a Tuesday, after the hour of the last sweep

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from docs.generate import TABLES, outdated
-from handlers.needs import HELP
+from handlers.operations.needs import HELP
 from messages.problems import problems
 from tests.house.test_tree import ROOT, committed
 from workers.cli.commands import COMMANDS

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from handlers.outcomes import Done
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.account import (
     AccountDeactivated,
     AccountEmailChangeConfirmed,

@@ -13,7 +13,7 @@ from openapi_spec_validator import validate
 from messages.message import kinds
 from tests.helpers.schema_changes import breaking_changes
 from tests.releases import frozen
-from workers.specifications import asyncapi, openapi
+from workers.web.specifications import asyncapi, openapi
 
 
 def models(schemas: Any) -> list[str]:

@@ -18,7 +18,7 @@ from tests.helpers.site_at_night import at_night
 from tests.portal.chromium import violations
 from tests.unit.workers.processing import Bench, bench, threads, ticket
 from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.rehearsal import rehearse
+from workers.operating.rehearsal import rehearse
 from workers.web.console.app import ROUTES
 from workers.web.role import new_link
 

@@ -13,7 +13,7 @@ from messages.message import kinds
 from tests.helpers.site import site_on
 from tests.helpers.tools import environment_with, unavailable
 from tests.integration.test_entrance import SAMPLES, entrance_of
-from workers.specifications import openapi
+from workers.web.specifications import openapi
 
 NODE_TOOLS = Path(__file__).parents[2] / ".cache" / "typescript"
 NODE_PACKAGES = ["openapi-typescript@7.13.0", "typescript@5.9.3"]

@@ -10,8 +10,8 @@ from starlette.applications import Starlette
 from starlette.responses import Response
 from starlette.routing import Route
 
-from handlers import needs
-from handlers.policy import Policy
+from handlers.operations import needs
+from handlers.program.policy import Policy
 from tests.fault.wire import proxy_to, through
 from tests.helpers.databases import sqlite_store
 from tests.helpers.running import runs_well

@@ -16,7 +16,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 from handlers.context import Programme
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import Vault
 from messages.account import (
     AccountEmailChangeConfirmed,

@@ -49,7 +49,7 @@ async def test_the_messages_end_as_in_the_release_and_the_missing_notes_are_repo
     backup = await every_row(empty_store_url)
     settings = settings_of(empty_store_url, tmp_path, amqp_url="amqps://unused.invalid")
     monkeypatch.setattr("workers.cli.app.load_settings", lambda: settings)
-    monkeypatch.setattr("workers.consuming.journal._read", read)
+    monkeypatch.setattr("workers.recovery.journal._read", read)
 
     with time_machine.travel(journal[0].properties["timestamp"] + timedelta(days=1)):
         code = await recover(json=True)

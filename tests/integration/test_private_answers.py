@@ -14,7 +14,7 @@ from pydantic import JsonValue
 from handlers import registry
 from handlers.context import HandlerContext
 from handlers.outcomes import Done
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.answer import Answer
 from messages.message import GROUPS
 from tests.helpers.site import example_ticket, site_on

@@ -12,11 +12,12 @@ import pytest
 
 from handlers._legacy import find_persons
 from handlers.history.supplies import dispensed_to
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.history import Criteria
 from store.contract import Store, Transaction
-from store.history import fills, identities
-from store.postgres import PostgresStore, open_postgres
+from store.engines.postgres import PostgresStore, open_postgres
+from store.history import fills
+from store.patients import identities
 from tests.helpers.databases import rows
 from tests.helpers.histories import Office
 from tests.helpers.records import PROGRAMME, bring, brings, know_drugs, record

@@ -13,7 +13,7 @@ import aio_pika
 import pytest
 from aio_pika.exceptions import ChannelClosed
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.envelope import JSON
 from messages.errors import NotAuthorised
 from messages.message import GROUPS

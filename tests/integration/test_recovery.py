@@ -15,11 +15,11 @@ from tests.helpers.databases import rows
 from tests.helpers.site import site_on
 from workers import factory
 from workers.broker.declare import changes, declare
-from workers.broker.journal_notes import JournalNotes
 from workers.broker.topology import JOURNAL, plan
 from workers.client import Publisher
-from workers.consuming.notes import NoteWriter
 from workers.local.rabbitmq import Broker
+from workers.recovery.journal_notes import JournalNotes
+from workers.recovery.notes import NoteWriter
 
 
 async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> None:

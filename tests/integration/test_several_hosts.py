@@ -14,7 +14,7 @@ import pytest
 
 from messages.envelope import JSON, Envelope
 from messages.errors import StoreAway
-from store import postgres
+from store.engines import postgres
 from store.messaging import inbox
 from workers.broker.connection import open_connection
 from workers.local.private import Say, private_node

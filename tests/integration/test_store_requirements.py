@@ -13,11 +13,11 @@ import asyncpg
 import pytest
 
 from messages.errors import Misconfigured
+from store.engines.postgres import open_postgres
+from store.engines.requirements import driver_address, refuse_rejected_settings
+from store.engines.sqlite import open_sqlite
 from store.messaging import outbox
-from store.postgres import open_postgres
-from store.requirements import driver_address, refuse_rejected_settings
-from store.sqlite import open_sqlite
-from workers.consuming.notes import NoteWriter
+from workers.recovery.notes import NoteWriter
 from workers.settings.verified_tls import postgres_tls
 
 
@@ -100,7 +100,7 @@ async def test_a_parameter_that_cannot_be_obeyed_is_named(postgres, pair):
 
 async def test_a_pooler_that_drops_our_settings_is_refused(postgres, monkeypatch):
     """PgBouncer does this with ignore_startup_parameters."""
-    monkeypatch.setattr("store.postgres._session_settings", lambda _: {})
+    monkeypatch.setattr("store.engines.postgres._session_settings", lambda _: {})
     with pytest.raises(Misconfigured, match="pooler"):
         await open_postgres(postgres.url)
 

@@ -14,7 +14,7 @@ import pytest
 from messages.dispensation import DispensationRecordSubmitted
 from messages.patient import IdentifyingFacts, NamedPatient, PatientToldApart
 from messages.review import ReviewRecorded
-from store.sqlite import SqliteStore
+from store.engines.sqlite import SqliteStore
 from tests.helpers.databases import sqlite_with_tables
 from tests.helpers.people import open_account
 from tests.helpers.records import know_drugs, record

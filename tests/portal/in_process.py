@@ -10,8 +10,8 @@ from functools import cache, partial
 
 import httpx2
 
-from handlers.links import with_links_opened
 from handlers.secrets import Vault
+from handlers.secrets.links import with_links_opened
 from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import Envelope
@@ -32,7 +32,7 @@ from workers.portal.app import portal_app
 from workers.portal.cookies import SESSION, cookie_name
 from workers.portal.routing import sent_kinds
 from workers.portal.site import Site
-from workers.portal_role import portal_settings
+from workers.running.portal_role import portal_settings
 from workers.scheduling.projection import TreatmentsProjection
 from workers.scheduling.scheduler import Scheduler
 from workers.sending.mail import MailSender

@@ -11,7 +11,7 @@ from email.utils import parsedate_to_datetime
 from functools import cache
 from hashlib import sha256
 
-from handlers.roles import standard_roles
+from handlers.program.roles import standard_roles
 from messages.account import AccountLoginAttempted
 from messages.approval import (
     ApprovalAdminAuthorised,
@@ -21,10 +21,10 @@ from messages.approval import (
     ApprovalSupervisorDecided,
     ApprovalTrainingCompleted,
 )
-from messages.identifiers import dea_is_valid, npi_is_valid
 from messages.list import ListRequested
 from messages.registration import RegistrationDocumentReceived, RegistrationEmailVerified, RegistrationSubmitted
 from messages.session import session_hash
+from messages.values.identifiers import dea_is_valid, npi_is_valid
 from notifier.folder import _read
 from workers.portal.cookies import BrowserSecret
 from workers.portal.sending import Sender

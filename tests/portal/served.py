@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import SealingKey
 from tests.helpers.console import real_time
 from tests.helpers.forked import Forked, run_pmp
@@ -25,7 +25,7 @@ from tests.portal.people import People
 from workers.client import Publisher
 from workers.portal.cookies import SESSION
 from workers.portal.site import PortalSettings, Site
-from workers.web.serve import bound, serve
+from workers.serving.serve import bound, serve
 
 VARIABLES = {
     "PMP_PORTAL_FORMS_PER_MINUTE": "10000", "PMP_CONSOLE_LISTEN": "", "PMP_HEALTH_LISTEN": "",

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from handlers.one_time_codes import code_at
+from handlers.secrets.one_time_codes import code_at
 from messages.account import AccountFactorAdded
 from tests.helpers.sessions import RECOVERY_CODES, SEED
 from tests.portal.people import ADMIN, OFFICER

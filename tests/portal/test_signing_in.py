@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from handlers.one_time_codes import code_at
+from handlers.secrets.one_time_codes import code_at
 from messages.account import AccountSuspended, AccountTermsPublished
 from messages.ticket import TicketOpened
 from tests.portal.in_process import portal_in

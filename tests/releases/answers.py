@@ -8,7 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from handlers.history.sealing import make_key, open_sealed, public_part
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.account import AccountLoginAttempted
 from messages.envelope import ASAP, Envelope
 from messages.message import GROUPS, kinds

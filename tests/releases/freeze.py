@@ -27,7 +27,7 @@ from tests.releases.surface import ROOT, public_surface
 from tests.releases.test_released_answers import answer_keys, answered, bench, threads
 from tests.releases.test_released_migrations import ENGINES, digest_of
 from tests.releases.test_released_surface import pmp, printed, site
-from workers.specifications import asyncapi, openapi
+from workers.web.specifications import asyncapi, openapi
 
 __all__ = ["answered", "bench", "pmp", "printed", "site", "threads"]
 

@@ -19,8 +19,8 @@ from prometheus_client.metrics import MetricWrapperBase
 from pydantic import BaseModel
 from starlette.routing import Mount
 
-from handlers.needs import HELP
-from handlers.policy import Policy
+from handlers.operations.needs import HELP
+from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
 from messages._moved import MOVED
 from messages.codec import Limits
@@ -36,11 +36,11 @@ from workers.portal.app import portal_app
 from workers.runtime import metrics
 from workers.settings import Settings
 from workers.settings.descriptions import shown
-from workers.specifications import openapi
 from workers.web import health
 from workers.web.console.app import console_app
 from workers.web.entrance import Entrance
 from workers.web.fhir.front import fhir
+from workers.web.specifications import openapi
 
 ROOT = Path(__file__).parents[2]
 CLIENT = (

@@ -18,7 +18,7 @@ from tests.releases.answers import busy_office, history_answers, keys_of, list_p
 from tests.releases.frozen import RELEASES, document, lines
 from tests.unit.handlers.bench import Bench, example_programme
 from tests.unit.workers.processing import bench, threads
-from workers.specifications import asyncapi, openapi
+from workers.web.specifications import asyncapi, openapi
 
 __all__ = ["bench", "threads"]
 

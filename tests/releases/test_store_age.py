@@ -65,7 +65,7 @@ def test_an_older_store_is_copied_as_it_is(site, pmp, release):
 
 
 def test_a_store_that_needs_a_later_release_is_refused(where, pmp, monkeypatch):
-    monkeypatch.setattr("store.age.metadata.version", lambda _: "0.9.0")
+    monkeypatch.setattr("store.engines.age.metadata.version", lambda _: "0.9.0")
     assert pmp("migrate")[0] == 0
     asyncio.run(change(where, "INSERT INTO migrations (name) VALUES ('9999_of_a_later_release')"))
     asyncio.run(change(where, "UPDATE oldest_release SET version = '0.9.0'"))

@@ -10,7 +10,7 @@ from functools import partial
 import aio_pika
 import pytest
 
-from handlers.links import with_links_opened
+from handlers.secrets.links import with_links_opened
 from messages.answer import Answer
 from notifier.folder import FolderTransport
 from store.messaging import dead_letters

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from datetime import timedelta
 
-from handlers.one_time_codes import code_at
+from handlers.secrets.one_time_codes import code_at
 from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
 

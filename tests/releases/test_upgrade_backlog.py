@@ -1,8 +1,8 @@
 """The backlog of 0.4.0 is processed in its order, also the message whose worker died."""
 
 from tests.releases.stores.copies import upgraded
+from workers.backlog.turns import Turns
 from workers.consuming.quarantine import Quarantine
-from workers.consuming.turns import Turns
 
 
 async def test_the_backlog_of_a_release_is_finished(empty_store_url, tmp_path):

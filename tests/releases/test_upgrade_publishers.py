@@ -8,8 +8,8 @@ from functools import partial
 
 import pytest
 
-from handlers.links import new_link
 from handlers.secrets import SealBroken, Vault, new_private_key
+from handlers.secrets.links import new_link
 from messages.envelope import Envelope
 from store.messaging import dead_letters
 from tests.releases.stores import story

@@ -15,8 +15,8 @@ from pathlib import Path
 from pydantic import SecretStr
 
 from handlers._legacy import read_drugs
-from handlers.patient_keys import use_secret
-from handlers.reviews.patient_identity import key_of
+from handlers.patients.keys import use_secret
+from handlers.patients.lookup import key_of
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.dispensing import drugs

@@ -12,8 +12,8 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
-from handlers.links import with_links_opened
 from handlers.secrets import Vault
+from handlers.secrets.links import with_links_opened
 from messages.codec import Limits
 from messages.errors import BrokerAway
 from notifier.folder import FolderTransport
@@ -23,10 +23,10 @@ from tests.helpers.contexts import QUICK_HASHER
 from tests.simulation.senders import Senders
 from tests.simulation.sent import SentMessage
 from workers import bootstrap, factory
-from workers.broker.journal_notes import JournalNotes
 from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.notes import NoteWriter
 from workers.consuming.processor import Processor
+from workers.recovery.journal_notes import JournalNotes
+from workers.recovery.notes import NoteWriter
 from workers.runtime.process import Watchdog
 from workers.runtime.service_loop import WakeSignal
 from workers.scheduling.projection import TreatmentsProjection

@@ -11,7 +11,7 @@ from typing import Protocol
 
 import pytest
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.message import GROUPS
 from tests.helpers.broker_users import broker_user
 from tests.helpers.mail_sink import MailSink

@@ -8,7 +8,7 @@ from datetime import date
 from hashlib import sha256
 from typing import Any
 
-from handlers.roles import standard_roles
+from handlers.program.roles import standard_roles
 from messages.answer import Answer
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged
 from messages.registration import (

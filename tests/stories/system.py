@@ -15,8 +15,8 @@ from datetime import UTC, date, datetime, time, timedelta
 from functools import partial
 
 from handlers.context import Programme
-from handlers.links import with_links_opened
 from handlers.secrets import Vault
+from handlers.secrets.links import with_links_opened
 from messages.codec import Limits
 from store.contract import Store, as_text
 from store.messaging.recipients import RecipientRules

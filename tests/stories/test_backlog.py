@@ -114,8 +114,8 @@ async def readers(amqp_url):
 async def test_a_standby_finishes_what_a_dead_reader_stored_and_http_clients_get_their_answers(
     rabbitmq, amqp_url, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("workers.consuming.reception._AT_ONCE_BYTES", 0)  # so that a small file is stored, too
-    monkeypatch.setattr("workers.consuming.report_consumer._LOOK_SECONDS", 0.05)
+    monkeypatch.setattr("workers.backlog.reception._AT_ONCE_BYTES", 0)  # so that a small file is stored, too
+    monkeypatch.setattr("workers.backlog.report_consumer._LOOK_SECONDS", 0.05)
     site, clock = await site_on(rabbitmq, amqp_url, tmp_path).declared(), Clock(factory.now())
 
     def post(name, body, wait):

@@ -7,7 +7,7 @@ from typing import Annotated
 from cyclopts import App, Parameter
 from pydantic import ValidationError
 
-from handlers.roles import load_roles
+from handlers.program.roles import load_roles
 from messages.approval import ApprovalAdminAuthorised, ApprovalAdministratorDecided
 from messages.errors import Permanent
 from messages.list import ListedRegistration, ListPage, ListRequested

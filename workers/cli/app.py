@@ -17,15 +17,15 @@ from cyclopts import App, CycloptsError, Parameter, validators
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import Misconfigured, PmpError, Transient
-from messages.typed import read_date
-from store import age
+from messages.values.typed import read_date
 from store.contract import Conflict, Store, is_postgres
+from store.engines import age
 from workers.cli.commands import COMMANDS
 from workers.cli.noting import noted
 from workers.cli.output import hint, print_json, progress_bar, say
 from workers.factory import now, open_store, operator_of, use_patient_secret
 from workers.local.site_file import running_site
-from workers.operator_actions import Action, Decision, Extra
+from workers.operating.operator_actions import Action, Decision, Extra
 from workers.runtime import logs
 from workers.settings import Settings, load_settings
 from workers.settings.descriptions import described

@@ -8,7 +8,7 @@ from urllib.parse import unquote, urlsplit
 
 from cyclopts import App, Parameter
 
-from handlers.publishers import Publishers, added_kinds
+from handlers.program.publishers import Publishers, added_kinds
 from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, permissions_of
 from workers.broker.findings import remedy

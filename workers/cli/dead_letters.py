@@ -34,14 +34,14 @@ from workers.cli.app import (
 )  # fmt: skip
 from workers.cli.output import age, pointer, print_fields, print_json, print_list, say, span
 from workers.factory import now, programme_of
-from workers.operator_actions import (
+from workers.operating.operator_actions import (  # fmt: skip
     DISCARD,
     REPLAY,
     matching_dead_letters,
     open_dead_letter,
     read_dead_letter,
     spaced,
-)  # fmt: skip
+)
 
 app = App(name="dead-letters", help="List messages that failed for good. Replay or discard them.")
 
@@ -161,7 +161,7 @@ async def rehearse_(
     Exit code 1: not all of them would succeed.
     """
     from workers.consuming.processor import Processor  # noqa: PLC0415 - only this command needs all handlers
-    from workers.consuming.rehearsal import rehearse  # noqa: PLC0415
+    from workers.operating.rehearsal import rehearse  # noqa: PLC0415
 
     settings = site_settings()
     limits = Limits(json_bytes_max=settings.json_bytes_max, file_bytes_max=settings.file_bytes_max)

@@ -12,9 +12,9 @@ from typing import IO, Final
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-from handlers.dispensing.drug_changes import Loaded
-from handlers.dispensing.drugs import DrugFiles, Remark
-from handlers.dispensing.strengths import STRENGTHS, strengths_of
+from handlers.drugs.changes import Loaded
+from handlers.drugs.strengths import STRENGTHS, strengths_of
+from handlers.drugs.table import DrugFiles, Remark
 from messages.errors import Malformed, Misconfigured, Permanent, Transient
 from messages.files.archives import ArchiveLimits
 from messages.files.table_files import open_table, parts_of

@@ -10,13 +10,13 @@ from typing import Annotated
 
 from cyclopts import App, Parameter, validators
 
-from handlers.dispensing import drug_changes
-from handlers.dispensing.drugs import DrugFiles, entry_digits
-from handlers.dispensing.products import completed, read_schedule
-from handlers.dispensing.strengths import with_strengths
-from handlers.dispensing.unknown_drugs import unknown_drugs
+from handlers.drugs import changes as drug_changes
+from handlers.drugs.products import completed, read_schedule
+from handlers.drugs.strengths import with_strengths
+from handlers.drugs.table import DrugFiles, entry_digits
+from handlers.drugs.unknown_drugs import unknown_drugs
 from messages.errors import Permanent
-from messages.identifiers import normalise_ndc
+from messages.values.identifiers import normalise_ndc
 from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug, in_force
 from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings, store_to_change

@@ -13,7 +13,7 @@ from typing import Annotated, Literal, TextIO
 
 from cyclopts import Parameter
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
 from store.contract import Row, Store, Transaction

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from handlers import needs
+from handlers.operations import needs
 from messages.errors import PmpError
 from workers.cli.app import AsJson, existing_store, site_settings
 from workers.cli.output import print_json, say

@@ -17,13 +17,13 @@ from messages.errors import BrokerAway
 from messages.files.archives import ArchiveLimits, only_file_of
 from messages.message import Message, kinds
 from messages.samples import sample_of
-from workers import specifications
 from workers.broker.topology import INBOUND
 from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
 from workers.cli.files import APP_ID, read, telling_of_silence
 from workers.cli.output import hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.submissions import show_answer
 from workers.client import Publisher, new_message_id
+from workers.web import specifications
 
 app = App(name="kinds", help="List the kinds of messages. Show what one must contain, and what is answered.")
 

@@ -11,7 +11,7 @@ from typing import Annotated
 
 from cyclopts import App, Parameter
 
-from handlers.dates import moment_text
+from handlers.program.dates import moment_text
 from messages.errors import Misconfigured, Permanent
 from notifier.address import mailbox
 from notifier.catalogue import catalogue

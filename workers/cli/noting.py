@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 from messages.errors import Misconfigured, Transient
 from store.contract import Store
-from store.operations import journal
+from store.recovery import journal
 from workers.cli.output import hint
 from workers.factory import now
 from workers.settings import Settings
@@ -47,9 +47,9 @@ async def _note_or_warn(settings: Settings, store: Store) -> None:
 async def _note(settings: Settings, store: Store) -> str | None:
     """Return None when the journal has confirmed the note, or else the reason."""
     # These load slowly, and only a site with a journal needs them.
-    from workers.broker.journal_notes import JournalNotes  # noqa: PLC0415
-    from workers.consuming.journal import is_ahead  # noqa: PLC0415
-    from workers.consuming.notes import NoteWriter  # noqa: PLC0415
+    from workers.recovery.journal import is_ahead  # noqa: PLC0415
+    from workers.recovery.journal_notes import JournalNotes  # noqa: PLC0415
+    from workers.recovery.notes import NoteWriter  # noqa: PLC0415
     from workers.running.process import processor_of  # noqa: PLC0415
 
     url, keys = settings.amqp_url.get_secret_value(), settings.private_keys()

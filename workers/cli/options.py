@@ -7,7 +7,7 @@ from datetime import date
 
 from cyclopts import Parameter, Token
 
-from messages.typed import read_date
+from messages.values.typed import read_date
 from workers.cli.app import WrongUse
 
 

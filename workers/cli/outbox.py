@@ -7,14 +7,14 @@ from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
-from handlers.dates import counted
+from handlers.program.dates import counted
 from store.contract import Row, Store, Transaction, as_moment
 from store.messaging import outbox
 from store.operations.message_history import addressee
 from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, decision, existing_store, site_settings
 from workers.cli.output import age, print_json, print_list, say
 from workers.factory import now
-from workers.operator_actions import NEVER_SEND, SEND_AGAIN, Action, hurry_mails, matching_outgoing
+from workers.operating.operator_actions import NEVER_SEND, SEND_AGAIN, Action, hurry_mails, matching_outgoing
 
 app = App(name="outbox", help="List e-mails, events and answers that were not sent. Send them again or discard them.")
 

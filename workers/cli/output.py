@@ -14,9 +14,9 @@ from datetime import datetime
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from handlers.dates import age as age  # noqa: PLC0414 - the commands import these words from here
-from handlers.dates import counted as counted  # noqa: PLC0414
-from handlers.dates import span as span  # noqa: PLC0414
+from handlers.program.dates import age as age  # noqa: PLC0414 - the commands import these words from here
+from handlers.program.dates import counted as counted  # noqa: PLC0414
+from handlers.program.dates import span as span  # noqa: PLC0414
 from store.contract import as_text
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 from cyclopts import App, Parameter
 
 from handlers.history.proposals import describe
-from handlers.patient_keys import part_of
+from handlers.patients.keys import part_of
 from messages.errors import Permanent
 from messages.history_report import Proposal, ProposedPerson
 from messages.patient import (
@@ -21,10 +21,10 @@ from messages.patient import (
     PatientMergeUndone,
     PatientToldApart,
 )
-from messages.typed import plain_zip
+from messages.values.typed import plain_zip
 from store.operations.audit import record_act
-from store.reviews import proposals
-from store.reviews.proposals import State
+from store.patients import proposals
+from store.patients.proposals import State
 from workers.cli.app import (
     AT_FAULT,
     EVERYTHING,

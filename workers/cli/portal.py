@@ -11,7 +11,7 @@ from workers.cli.app import broker_url, own_settings
 from workers.cli.output import hint, print_json
 from workers.local.site_file import running_site
 from workers.portal.routing import sent_kinds
-from workers.portal_role import run_portal
+from workers.running.portal_role import run_portal
 from workers.runtime.process import run as run_to_end
 from workers.runtime.process import tune_interpreter
 

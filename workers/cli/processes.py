@@ -32,7 +32,7 @@ from workers.cli.app import (
 from workers.cli.options import day_of
 from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
 from workers.factory import now, open_store, programme_of
-from workers.operator_actions import run_sweep
+from workers.operating.operator_actions import run_sweep
 from workers.running.bulk_process import BULK_COMMAND
 from workers.runtime.priority import lower_priority
 from workers.runtime.process import run as run_to_end

@@ -9,11 +9,10 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from store.contract import Transaction, is_postgres
+from store.engines.sqlite import SqliteStore
 from store.operations import audit, overview, proofs
 from store.operations.audit import Head, Verified
 from store.operations.proofs import Proof
-from store.sqlite import SqliteStore
-from workers import key_uses
 from workers.cli.app import (
     AT_FAULT,
     GOOD,
@@ -27,6 +26,7 @@ from workers.cli.app import (
 from workers.cli.output import counted, print_json, progress_bar, say, say_folded
 from workers.cli.status import queues_of, show_reconciliation
 from workers.factory import now
+from workers.operating import key_uses
 
 _DEAD_LETTERS_MOVE_SECONDS = 15.0
 """RabbitMQ moves them in a moment, but its counts can be five seconds old."""

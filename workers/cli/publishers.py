@@ -12,9 +12,9 @@ from urllib.parse import unquote, urlsplit
 
 from cyclopts import Parameter
 
-from handlers.publishers import ADDED_NAME, added_kinds
+from handlers.program.publishers import ADDED_NAME, added_kinds
 from messages.errors import Invalid, Misconfigured, Transient
-from messages.typed import plain_number
+from messages.values.typed import plain_number
 from store.contract import Store, Transaction
 from store.dispensing import dispensers, publishers
 from store.operations.audit import record_act
@@ -23,7 +23,7 @@ from workers.broker.management import Management
 from workers.cli.app import AsJson, Why, WrongUse, broker_url, decision, existing_store, site_settings, store_to_change
 from workers.cli.output import hint, print_json, say
 from workers.factory import management_of
-from workers.operator_actions import Decision
+from workers.operating.operator_actions import Decision
 from workers.settings import Settings
 
 Name = Annotated[str, Parameter(help="The user name of the login, such as main-street-pharmacy.")]

@@ -9,23 +9,24 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from store import age
 from store.accounts import sessions
 from store.contract import Store, Transaction
+from store.engines import age
 from store.messaging import outbox
-from store.operations import journal, paused, unprocessed
+from store.operations import paused, unprocessed
 from store.operations.audit import record_act
-from store.operations.journal import Finding
+from store.recovery import journal
+from store.recovery.journal import Finding
+from workers.backlog.turns import Turns
 from workers.broker.queue_depths import depths
 from workers.cli.app import AsJson, broker_url, existing_store, moment_of, site_settings, store_of_any_age
 from workers.cli.output import counted, pointer, print_json, progress_bar, say, say_folded
 from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.journal import Replay, Survey
-from workers.consuming.notes import Chain
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Quarantine
-from workers.consuming.turns import Turns
 from workers.factory import now, operator_of, use_patient_secret
+from workers.recovery.journal import Replay, Survey
+from workers.recovery.notes import Chain
 from workers.running.process import processor_of
 from workers.scheduling.scheduler import Scheduler
 from workers.settings import Settings

@@ -8,7 +8,7 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from handlers.dates import age
+from handlers.program.dates import age
 from messages.errors import Misconfigured
 from workers import factory
 from workers.cli.app import AsJson, broker_url, site_settings
@@ -35,7 +35,7 @@ def sftp(
         return
     need_sftp()
     broker_url(settings)
-    from workers.sftp_role import run_sftp  # noqa: PLC0415 - it needs the extra
+    from workers.running.sftp_role import run_sftp  # noqa: PLC0415 - it needs the extra
 
     def ready(fingerprints: Sequence[str]) -> None:
         tune_interpreter()

@@ -13,15 +13,15 @@ from typing import Annotated
 from cyclopts import App, Parameter
 from pydantic import SecretStr
 
-from handlers import roles as site_roles
-from handlers.roles import Role
+from handlers.program import roles as site_roles
+from handlers.program.roles import Role
 from handlers.secrets import Vault, new_private_key
 from messages.errors import Misconfigured, PmpError
-from workers import key_uses
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, existing_store, own_settings, site_settings, warn
 from workers.cli.output import hint, print_json, print_list, say
 from workers.factory import now
 from workers.local.site_file import running_site
+from workers.operating import key_uses
 from workers.settings import Settings
 from workers.settings.descriptions import described
 

@@ -9,8 +9,8 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from handlers import needs
-from handlers.needs import Need, Snapshot, at_most, shown_kind
+from handlers.operations import needs
+from handlers.operations.needs import Need, Snapshot, at_most, shown_kind
 from messages.errors import BrokerAway, Misconfigured, PmpError
 from store.contract import Transaction
 from store.operations import message_history, overview

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from handlers.outcomes import Defer, Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from messages.errors import Permanent, StoreUnusable, Transient
 from messages.message import Message, is_private

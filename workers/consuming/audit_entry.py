@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from handlers.reviews.patient_identity import key_of
+from handlers.patients.lookup import key_of
 from messages.envelope import Envelope
 from messages.message import Message
 from messages.patient import NamedPatient

@@ -9,10 +9,10 @@ from itertools import groupby
 from typing import Any, Literal, assert_never
 
 from handlers.context import HandlerContext, Programme
-from handlers.kept_bodies import seal_body, shorten_body
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
 from handlers.registry import handlers
 from handlers.rights import repeats
+from handlers.secrets.kept_bodies import seal_body, shorten_body
 from messages.answer import ANSWER_KIND, Answer
 from messages.envelope import Envelope, Key
 from messages.message import kinds

@@ -17,9 +17,9 @@ from typing import TypeVar, TypeVarTuple
 import structlog
 
 from handlers.context import PrepareContext, Programme
-from handlers.kept_bodies import open_body
 from handlers.outcomes import Refuse
 from handlers.registry import handlers
+from handlers.secrets.kept_bodies import open_body
 from messages.codec import Limits, decode, unpacked_size
 from messages.envelope import Envelope
 from messages.errors import Permanent

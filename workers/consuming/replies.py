@@ -18,7 +18,7 @@ from handlers.outcomes import Done
 from handlers.registry import handlers
 from messages.envelope import Envelope
 from store.contract import Store
-from store.long_reads import long_reads
+from store.engines.long_reads import long_reads
 from workers.consuming.answers import accepted
 from workers.runtime.logs import places
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 from importlib import resources
 
-from handlers.dispensing import drug_changes
-from handlers.dispensing.drugs import DrugFiles
+from handlers.drugs import changes as drug_changes
+from handlers.drugs.table import DrugFiles
 from store.contract import Store
 from store.dispensing import drugs
 from store.reviews import projection_progress

@@ -8,7 +8,7 @@ import shlex
 import sys
 from contextlib import suppress
 
-from handlers.publishers import all_rights
+from handlers.program.publishers import all_rights
 
 _AGAIN = "Then repeat this command."
 _DOCKER = "Or start Docker, or set PMP_AMQP_URL and PMP_MANAGEMENT_URL to a RabbitMQ that you have."

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from handlers.context import Programme
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Patient, Prescriber, Record
 from messages.dispensation_details import DispenserDetails
 from messages.dispenser import DispenserRegistered

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
-from handlers.publishers import all_rights
+from handlers.program.publishers import all_rights
 from workers.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_keys_of_store
 from workers.local.portal_user import PORTAL_USER, with_portal_user
 from workers.local.private import write_private

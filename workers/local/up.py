@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
-from handlers.publishers import all_rights
+from handlers.program.publishers import all_rights
 from messages.errors import PmpError
 from store.operations import audit
 from workers import bootstrap, factory
@@ -41,14 +41,14 @@ from workers.local.sample_site import (
 from workers.local.sftp import sftp_of, with_sftp
 from workers.local.site_file import LOCAL, site_file
 from workers.portal.routing import sent_kinds
-from workers.portal_role import serving_portal
 from workers.running.bulk_process import BULK_COMMAND
+from workers.running.portal_role import serving_portal
 from workers.runtime.process import migrated
+from workers.serving.guard import is_loopback
+from workers.serving.serve import reserved
 from workers.settings import Settings
 from workers.settings.descriptions import masked
-from workers.web.console.guard import is_loopback
 from workers.web.role import new_link
-from workers.web.serve import reserved
 
 Server = TypeVar("Server")
 

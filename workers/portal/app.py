@@ -26,8 +26,8 @@ from workers.portal.sending import Refused
 from workers.portal.site import Site
 from workers.portal.visit import Visit
 from workers.runtime.logs import places
-from workers.web.broker_logins import RateLimit
-from workers.web.console.guard import Guard
+from workers.serving.broker_logins import RateLimit
+from workers.serving.guard import Guard
 
 log = structlog.get_logger("pmp.portal")
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from store.contract import Store, Transaction
-from store.long_reads import long_reads
-from workers.consuming.backlog_worker import BacklogWorker
+from store.engines.long_reads import long_reads
+from workers.backlog.backlog_worker import BacklogWorker
 from workers.consuming.queue_consumer import Consumer, until_consuming
 from workers.running.consumers import BULK_QUEUES, RECORDS, Consumers
 from workers.running.process import THREADS, Process

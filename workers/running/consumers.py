@@ -8,6 +8,9 @@ from dataclasses import dataclass, field, replace
 
 from messages.message import families
 from store.messaging.dead_letters import Reason
+from workers.backlog.reception import Reception
+from workers.backlog.report_consumer import ReportConsumer
+from workers.backlog.turns import LEASE_SECONDS, Turns
 from workers.broker.connection import kind_of, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, queues_of
@@ -15,9 +18,6 @@ from workers.consuming.attempt import Attempt, Dead
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Quarantine, deliveries_of
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.consuming.reception import Reception
-from workers.consuming.report_consumer import ReportConsumer
-from workers.consuming.turns import LEASE_SECONDS, Turns
 from workers.runtime.process import Watchdog
 from workers.runtime.service_loop import Failures
 from workers.settings import Settings

@@ -17,12 +17,12 @@ from messages.codec import Limits
 from messages.errors import Transient
 from store.contract import Store
 from store.operations import audit
-from workers.broker.journal_notes import JournalNotes
-from workers.consuming.notes import NoteWriter
 from workers.consuming.pauses import LOOK_SECONDS, Pauses
 from workers.consuming.processor import Processor
 from workers.consuming.queue_consumer import Consumer
 from workers.factory import now, open_store, programme_of, use_patient_secret
+from workers.recovery.journal_notes import JournalNotes
+from workers.recovery.notes import NoteWriter
 from workers.runtime.process import Watchdog, migrated
 from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped
 from workers.runtime.signals import stop_signals

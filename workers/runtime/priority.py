@@ -7,7 +7,7 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
-from store.sqlite import WRITER_THREAD
+from store.engines.sqlite import WRITER_THREAD
 
 _NICE = 10
 """Beside a busy process this leaves a tenth of a core. With 19 it would be a seventieth, too little to keep leases and locks."""

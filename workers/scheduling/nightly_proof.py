@@ -11,7 +11,7 @@ from typing import Final
 
 import structlog
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.contract import Store, Transaction, as_text
 from store.operations import proofs
 

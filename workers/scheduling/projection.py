@@ -17,7 +17,8 @@ from functools import partial
 from typing import NamedTuple
 
 from handlers.context import Programme
-from handlers.history.duplicates import compare_new, writes_of
+from handlers.patients.duplicates import compare_new, writes_of
+from handlers.patients.rekeying import next_moves, write_moves
 from handlers.reviews.backlog import Backlog
 from handlers.reviews.projection import (
     count_marked,
@@ -27,11 +28,10 @@ from handlers.reviews.projection import (
     write_changed,
     write_new,
 )
-from handlers.reviews.rekeying import next_moves, write_moves
 from store.contract import Conflict, Store, Transaction
 from store.dispensing import unread_persons
-from store.history import identities
-from store.reviews import projection_progress, rekeying, spans, treatments
+from store.patients import identities, rekeying
+from store.reviews import projection_progress, spans, treatments
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.reviews import Review
 from store.reviews.spans import Position

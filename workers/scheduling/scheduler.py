@@ -21,7 +21,7 @@ from handlers.context import Context, Programme
 from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, pages_of, sweeps
 from messages.errors import Misconfigured, StoreTooSlow, Transient
 from store.contract import Store, Transaction, as_text
-from store.long_reads import long_reads
+from store.engines.long_reads import long_reads
 from store.messaging import outbox
 from store.operations import audit, failures, sweep_runs, unprocessed
 from store.operations.audit import Entry

@@ -10,8 +10,8 @@ from typing import Final
 from handlers.context import Context, Programme
 from handlers.sweeps import Change, IntervalSweep, ReadingContext, Sweep, pages_of
 from store.contract import Store
+from store.engines.reading import NeedsWriter, Reading
 from store.messaging.outbox import OutgoingMessage
-from store.reading import NeedsWriter, Reading
 
 _MESSAGES_MAX: Final = 200
 _CHANGES_MAX: Final = 20

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import datetime, timedelta
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.messaging.outbox import LeasedMessage
 
 

@@ -14,7 +14,7 @@ from typing import assert_never
 import structlog
 from pydantic import JsonValue
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages import errors
 from messages.errors import Invalid, MailerMisconfigured, RecipientRefused, Transient, UnknownKind
 from notifier.catalogue import Template

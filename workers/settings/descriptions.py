@@ -11,7 +11,7 @@ from pydantic import SecretStr
 from pydantic.fields import FieldInfo
 from pydantic_core import to_jsonable_python
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from workers.settings.model import Settings
 from workers.settings.sources import Origin, origin, read_file, settings_file
 from workers.settings.web import WebSettings

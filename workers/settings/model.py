@@ -17,7 +17,7 @@ from zoneinfo import ZoneInfoNotFoundError
 from pydantic import Field, SecretStr, ValidationError, ValidationInfo, field_validator
 from pydantic_settings import BaseSettings, InitSettingsSource, PydanticBaseSettingsSource, SettingsConfigDict
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.errors import Misconfigured
 from messages.message import Group
 from store.contract import is_postgres

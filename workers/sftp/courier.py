@@ -19,8 +19,8 @@ from messages.files.packing import wire_form
 from messages.files.uploads import message_id_of
 from workers.client import Publisher
 from workers.runtime.logs import places
+from workers.serving.broker_logins import BrokerLogins
 from workers.sftp.spool import Entry, Spool
-from workers.web.broker_logins import BrokerLogins
 
 log = structlog.get_logger("pmp.sftp")
 

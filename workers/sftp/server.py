@@ -15,10 +15,10 @@ import asyncssh
 import structlog
 
 from messages.errors import PmpError, Transient
+from workers.serving.broker_logins import TooMany
 from workers.sftp.folder import Intake, UploadFolder
 from workers.sftp.session import SftpSession
 from workers.sftp.spool import Entry, Owner
-from workers.web.broker_logins import TooMany
 
 log = structlog.get_logger("pmp.sftp")
 

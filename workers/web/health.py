@@ -11,7 +11,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from handlers.needs import HELP, Snapshot
+from handlers.operations.needs import HELP, Snapshot
 from messages.errors import PmpError
 from store.contract import Store
 from store.operations import overview

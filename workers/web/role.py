@@ -16,21 +16,21 @@ from store.contract import Store
 from store.operations import sign_ins
 from workers.broker.intake import CHECK_SECONDS
 from workers.consuming.processor import Processor
-from workers.consuming.rehearsal import Rehearsal, rehearse
 from workers.factory import now, open_store
+from workers.operating.rehearsal import Rehearsal, rehearse
 from workers.runtime.service_loop import Failures, run_until_stopped
+from workers.serving.guard import is_loopback
+from workers.serving.serve import bound, serve
 from workers.settings import Settings
 from workers.settings.verified_tls import refuse_unverified_address
 from workers.settings.web import Right
 from workers.web.console.app import console_app
-from workers.web.console.guard import is_loopback
 from workers.web.console.sessions import RIGHTS, Sessions
 from workers.web.console.visit import Site
 from workers.web.entrance import Entrance
 from workers.web.fhir.front import fhir
 from workers.web.health import health_app
 from workers.web.refusals import Refusals
-from workers.web.serve import bound, serve
 from workers.web.snapshot import Snapshots
 
 

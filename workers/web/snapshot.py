@@ -7,9 +7,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from handlers import needs
-from handlers.needs import Snapshot
-from handlers.policy import Policy
+from handlers.operations import needs
+from handlers.operations.needs import Snapshot
+from handlers.program.policy import Policy
 from store.contract import Store
 
 _FRESH = timedelta(seconds=2)

@@ -31,8 +31,8 @@ from messages.envelope import Envelope
 from messages.message import Message
 from store.accounts import accounts, credentials, delegates, suspensions
 from store.contract import Conflict, Store, Transaction
+from store.engines.sqlite import SqliteStore
 from store.messaging import inbox, outbox
-from store.sqlite import SqliteStore
 from tests.conformance.conftest import OpenStore
 from tests.helpers.account_life import (
     ELIGIBILITY,

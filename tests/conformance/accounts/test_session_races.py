@@ -4,9 +4,9 @@ import asyncio
 from dataclasses import replace
 from datetime import timedelta
 
-from handlers.one_time_codes import code_at
 from handlers.outcomes import Done
 from handlers.secrets import Vault, new_private_key
+from handlers.secrets.one_time_codes import code_at
 from messages.account import AccountLoginAttempted, AccountPasswordSet
 from messages.session import SessionLinkOpened, SessionLinkRequested, session_hash
 from store.accounts import factors, sessions

@@ -7,13 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from handlers import needs
 from handlers.digest import Rows
-from handlers.dispensing import drug_changes
 from handlers.dispensing.digest import drugs_unknown
-from handlers.dispensing.drugs import DrugFiles
-from handlers.dispensing.unknown_drugs import unknown_drugs
-from handlers.policy import Policy
+from handlers.drugs import changes as drug_changes
+from handlers.drugs.table import DrugFiles
+from handlers.drugs.unknown_drugs import unknown_drugs
+from handlers.operations import needs
+from handlers.program.policy import Policy
 from store.dispensing import drugs
 from tests.conformance.reviews.test_treatments_projection import project
 from tests.helpers.databases import change, rows

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from handlers.dispensing.deadlines import Overdue, overdue
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.contract import Store, Transaction, as_text
 from store.dispensing import dispensers
 from store.dispensing.dispensers import Dispenser, Kind, Report

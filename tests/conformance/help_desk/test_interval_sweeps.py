@@ -6,7 +6,7 @@ import asyncio
 from datetime import UTC, date, datetime, timedelta
 
 from handlers.help_desk.targets import promise
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
 from store.contract import Store, Transaction
 from store.help_desk import ticket_targets, tickets

@@ -6,9 +6,9 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.history import duplicates
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.patient_keys import Person, part_of, patient_key
+from handlers.patients import duplicates
+from handlers.patients.keys import Person, part_of, patient_key
 from messages.history_report import Proposal
 from messages.patient import (
     PatientMerged,

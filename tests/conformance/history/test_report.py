@@ -9,7 +9,7 @@ import pytest
 
 from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Refuse
-from handlers.patient_keys import Person, patient_key
+from handlers.patients.keys import Person, patient_key
 from messages.envelope import Envelope
 from messages.history import Criteria, Period
 from messages.history_report import Audience, HistoryReport

@@ -7,7 +7,7 @@ from datetime import date, timedelta
 import pytest
 
 from handlers.outcomes import Done
-from handlers.patient_keys import Person, former_key, patient_key
+from handlers.patients.keys import Person, former_key, patient_key
 from messages.history import Animal, HistoryPersonChosen, HistoryReportReopened
 from messages.patient import NamedPatient, PatientMergeDeclined, PatientRejoined, PatientToldApart
 from messages.review import ReviewRecorded

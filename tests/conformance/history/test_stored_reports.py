@@ -15,8 +15,8 @@ from messages.history_report import HistoryAnswer
 from store.operations import overview
 from tests.helpers.histories import a_key
 from tests.releases.stores.copies import upgraded
-from workers import key_uses
 from workers.history_client import HistoryClient, ask_privately
+from workers.operating import key_uses
 from workers.scheduling.scheduler import Scheduler
 
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from handlers.outcomes import Done
-from handlers.patient_keys import Person, part_of, patient_key
+from handlers.patients.keys import Person, part_of, patient_key
 from messages.history import HistoryCopyRequested
 from messages.patient import PatientMerged, PatientToldApart
 from messages.review import ReviewRecorded

@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 
 from handlers.outcomes import Done
-from handlers.patient_keys import Person, patient_key
+from handlers.patients.keys import Person, patient_key
 from messages.patient import PatientMerged
 from store.contract import Transaction
 from store.history import fills

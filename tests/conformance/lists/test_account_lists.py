@@ -5,7 +5,7 @@ from datetime import date, timedelta
 import pytest
 
 from handlers.outcomes import Done
-from handlers.roles import load_roles
+from handlers.program.roles import load_roles
 from messages.account import AccountDeactivated, AccountProfileChanged, AccountSuspended, AccountTermsPublished
 from messages.approval import ApprovalTrainingCompleted
 from store.accounts import credentials

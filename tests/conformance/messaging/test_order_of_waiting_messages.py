@@ -10,8 +10,8 @@ from datetime import timedelta
 import pytest
 
 from handlers.context import Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
 from messages.codec import Limits, encode
 from messages.envelope import Envelope

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.codec import Limits, decode
 from store.dispensing import publishers
 from tests.helpers.databases import rows

@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers import needs
 from handlers.context import Programme
 from handlers.dispensing.sweeps import overdue_dispensers
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.operations import needs
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
 from messages.codec import Limits
 from messages.envelope import ASAP, Envelope
@@ -24,12 +24,12 @@ from store.operations import overview, unprocessed
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change, rows
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from tests.unit.workers.processing import Clock
+from workers.backlog.reception import Reception
+from workers.backlog.report_consumer import ReportConsumer
+from workers.backlog.turns import Turns
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Delivery, Quarantine
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.consuming.reception import Reception
-from workers.consuming.report_consumer import ReportConsumer
-from workers.consuming.turns import Turns
 from workers.runtime.service_loop import Failures
 from workers.scheduling import scheduler
 

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers import needs
-from handlers.needs import HELP, Need
-from handlers.policy import Policy
+from handlers.operations import needs
+from handlers.operations.needs import HELP, Need
+from handlers.program.policy import Policy
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason

@@ -13,8 +13,8 @@ import asyncpg
 import pytest
 
 from store.contract import Row, Value
-from store.postgres import open_postgres
-from store.sqlite import SqliteStore, SqliteTransaction
+from store.engines.postgres import open_postgres
+from store.engines.sqlite import SqliteStore, SqliteTransaction
 from store.statements import statements
 from tests.helpers.console import site_of
 from tests.helpers.databases import rows, sqlite_store

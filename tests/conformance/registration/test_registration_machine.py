@@ -12,8 +12,8 @@ from typing import Any, cast
 import pytest
 
 from handlers.outcomes import Defer, Done, Outcome, Refuse
+from handlers.program.roles import Role, Roles, standard_roles
 from handlers.registration.states import STEPS
-from handlers.roles import Role, Roles, standard_roles
 from messages.approval import (
     ApprovalAdminAuthorised,
     ApprovalAdministratorDecided,

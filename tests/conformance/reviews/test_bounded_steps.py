@@ -6,11 +6,12 @@ from functools import partial
 
 import pytest
 
-from handlers.history import duplicates
-from handlers.reviews import backlog, rekeying
+from handlers.patients import duplicates, rekeying
+from handlers.reviews import backlog
 from messages.errors import StoreAway
 from store.dispensing import unread_persons
-from store.reviews import proposals, spans
+from store.patients import proposals
+from store.reviews import spans
 from store.reviews.spans import Position
 from tests.conformance.history.test_search_in_a_backlog import fill_of, send_file, send_list
 from tests.conformance.reviews.test_treatments_projection import projection

@@ -10,7 +10,7 @@ import pytest
 from handlers.outcomes import Done, Refuse
 from messages.patient import PatientMerged, PatientMergeUndone, PatientSplit
 from store.contract import Store, Transaction
-from store.reviews import patients
+from store.patients import patients
 from tests.helpers.histories import Office
 
 KEYS = [character * 32 for character in "abcdef"]

@@ -9,7 +9,7 @@ from messages.samples import sample_of
 from store.contract import Store, Transaction
 from store.operations import sweep_runs
 from store.operations.audit import Operator
-from store.reviews import alerts
+from store.patients import alerts
 from tests.helpers.databases import change, rows
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)

@@ -9,8 +9,8 @@ import pytest
 
 from handlers.outcomes import Done, Outcome, Refuse
 from store.contract import Store, Transaction
-from store.reviews import patients
-from store.reviews.patients import Decision
+from store.patients import patients
+from store.patients.patients import Decision
 from tests.conformance.conftest import Gate, OpenStore
 from tests.conformance.shared_keys import NAMES, ZIPS, StoreAndModel, key, one_of, open_both
 from tests.helpers.databases import rows

@@ -7,8 +7,9 @@ from datetime import date
 import pytest
 
 from store.contract import Store, Transaction
-from store.reviews import alerts, treatments
-from store.reviews.alerts import Crossing
+from store.patients import alerts
+from store.patients.alerts import Crossing
+from store.reviews import treatments
 from store.reviews.treatments import Treatment
 from tests.helpers.databases import rows
 

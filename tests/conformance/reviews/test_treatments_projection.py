@@ -11,16 +11,17 @@ from typing import Any
 import pytest
 
 from handlers.context import Programme
-from handlers.patient_keys import Person, patient_key
-from handlers.policy import Policy
+from handlers.patients.keys import Person, patient_key
+from handlers.program.policy import Policy
 from handlers.reviews import backlog
 from handlers.secrets import Vault
 from messages.errors import StoreAway
 from store.contract import Store, Transaction
 from store.dispensing import drugs
 from store.messaging import inbox
-from store.reviews import patients, projection_progress, treatments
-from store.reviews.patients import Decision
+from store.patients import patients
+from store.patients.patients import Decision
+from store.reviews import projection_progress, treatments
 from tests.conformance.conftest import OpenStore
 from tests.helpers.databases import Fault, FaultyStore, T, change, rows
 from tests.helpers.records import (

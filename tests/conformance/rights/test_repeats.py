@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.account import AccountLoginAttempted
 from messages.codec import Limits
 from messages.message import GROUPS

@@ -10,9 +10,9 @@ from importlib import resources
 import pytest
 
 from handlers.context import PrepareContext
-from handlers.one_time_codes import code_at
 from handlers.outcomes import Refuse
 from handlers.registry import handlers
+from handlers.secrets.one_time_codes import code_at
 from messages.envelope import Envelope
 from messages.message import kinds, sealed_fields
 from tests.conformance.rights.people import CASE, PROGRAMME, SUPERVISORS, address

@@ -15,7 +15,7 @@ import pytest
 from openpyxl import Workbook
 
 from handlers.dispensing.fill_cells import cells_of
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
 from messages.errors import Malformed

@@ -4,7 +4,7 @@ from datetime import date, timedelta
 
 from playwright.async_api import expect
 
-from handlers.one_time_codes import code_at
+from handlers.secrets.one_time_codes import code_at
 from messages.account import AccountTermsPublished
 from tests.portal.chromium import check, fill, press
 from tests.portal.people import ADMINISTRATOR

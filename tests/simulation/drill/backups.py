@@ -14,7 +14,7 @@ from urllib.parse import urlsplit, urlunsplit
 import asyncpg
 
 from store.contract import Store, is_postgres
-from store.sqlite import SqliteStore
+from store.engines.sqlite import SqliteStore
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,8 @@ from datetime import date
 from itertools import count
 from typing import Literal
 
-from messages.identifiers import dea_is_valid, npi_is_valid
 from messages.patient import IdentifyingFacts, NamedPatient
+from messages.values.identifiers import dea_is_valid, npi_is_valid
 
 PHYSICIAN, NURSE, DENTIST = "Physician (MD/DO)", "Nurse Practitioner/Clinical Nurse Specialist", "Dentist"
 VETERINARIAN, PHARMACIST = "Veterinarian", "Pharmacist"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import date, timedelta
 from typing import Any
 
-from handlers.patient_keys import Person, patient_key
+from handlers.patients.keys import Person, patient_key
 from tests.helpers.asap_writer import Dispensing
 from tests.simulation.sent import Line
 from tests.simulation.story.cast import Patient, with_check

@@ -11,8 +11,8 @@ from datetime import UTC, datetime, time
 from typing import Any
 
 from handlers.context import Context, Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from handlers.reviews.sweeps import review_due
 from handlers.secrets import Vault
 from handlers.sweeps import pages_of

@@ -11,7 +11,7 @@ import pytest
 from bench.load import file_body
 from bench.state import add_drugs, add_people, state_file
 from handlers.dispensing.parsing import read_file
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from tests.conformance.shared_keys import open_both
 from tests.helpers.databases import change, rows, sqlite_store
 

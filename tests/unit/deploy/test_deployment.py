@@ -15,7 +15,7 @@ from packaging.utils import canonicalize_name
 from handlers.secrets import SealingKey, new_private_key
 from messages.errors import Misconfigured
 from tests.helpers.site import SEALING_KEY
-from workers.portal_role import portal_settings, refuse_open_portal
+from workers.running.portal_role import portal_settings, refuse_open_portal
 from workers.settings import load_settings
 from workers.settings.descriptions import described
 from workers.settings.sources import strange

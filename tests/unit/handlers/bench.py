@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from handlers.context import Context, PrepareContext, Programme
-from handlers.links import with_links_opened
 from handlers.outcomes import Done, Outcome, Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.registry import handlers
+from handlers.secrets.links import with_links_opened
 from handlers.sweeps import ChoreSweep, Sweep, pages_of, sweeps
 from messages.approval import (
     ApprovalAdminAuthorised,
@@ -36,9 +36,9 @@ from messages.registration import (
 )
 from notifier.render import Mail, Notice, Renderer
 from store.contract import Transaction
+from store.engines.sqlite import SqliteStore
 from store.messaging import inbox, outbox
 from store.messaging.outbox import OutgoingMessage
-from store.sqlite import SqliteStore
 from tests.helpers.contexts import handler_context, quick_vault
 from tests.helpers.databases import sqlite_with_tables
 from tests.helpers.people import example_renderer, own_numbers

@@ -7,7 +7,7 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.reviews.projection import numbers_of
 from handlers.reviews.treatments import with_reviews
 from handlers.sweeps import ChoreSweep, sweeps

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from handlers.links import new_link, with_links_opened
+from handlers.secrets.links import new_link, with_links_opened
 from messages.errors import Misconfigured
 from notifier.catalogue import catalogue
 from notifier.pages import PAGES, SECRET_PAGES

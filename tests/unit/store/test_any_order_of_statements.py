@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from store.contract import Transaction, as_text
 from store.dispensing import dispensations
 from store.dispensing.dispensations import Content, Counts
-from store.sqlite import SqliteTransaction
+from store.engines.sqlite import SqliteTransaction
 from store.statements import migrations, script_parts
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)

@@ -5,8 +5,8 @@ import threading
 
 import pytest
 
-from store.long_reads import long_reads
-from store.sqlite import open_sqlite
+from store.engines.long_reads import long_reads
+from store.engines.sqlite import open_sqlite
 
 
 @pytest.fixture

@@ -13,16 +13,16 @@ from pathlib import Path
 import pytest
 
 from handlers.context import Programme
-from handlers.kept_bodies import open_body
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
+from handlers.secrets.kept_bodies import open_body
 from messages.codec import Limits, encode
 from messages.envelope import Envelope
 from messages.message import GROUPS, Message
 from messages.registration import Applicant, Consent, RegistrationSubmitted, RegistrationWithdrawn
+from store.engines.sqlite import SqliteStore
 from store.messaging import dead_letters
 from store.messaging.deferred import envelope_of
-from store.sqlite import SqliteStore
 from tests.helpers.contexts import quick_vault
 from tests.helpers.databases import sqlite_store
 from tests.helpers.site import Counted, example_ticket

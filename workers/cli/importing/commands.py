@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 from cyclopts import App, Parameter, validators
 
-from handlers.roles import load_roles
+from handlers.program.roles import load_roles
 from handlers.switching.accounts import faults_of_account
 from messages.errors import FieldFault
 from messages.import_ import INVITATIONS_MAX, ImportInvitations, PlannedInvitations

@@ -14,7 +14,7 @@ from typing import IO, Any, Final, NamedTuple, cast, get_args
 
 from pydantic_core import to_json
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.switching.fills import read_fills
 from messages import fill_columns
 from messages.asap.stream import CutRecord, is_asap, records_of
@@ -24,12 +24,12 @@ from messages.files.archives import Member, is_workbook, members_of
 from messages.files.table_files import open_table
 from messages.files.tables import Table
 from messages.fill_columns import AS_IS, COLUMNS, EXEMPTION, EXTRACTED_AT, FillRows, WrongCell, cells_in
-from messages.identifiers import FIRST_YEAR
 from messages.import_ import FILL_CHARS_MAX, ImportFills
 from messages.record_layout import VERSION
 from messages.sheets.cells import Calendar
 from messages.sheets.column_map import ColumnMap
 from messages.sheets.sheet import Column, Sheet
+from messages.values.identifiers import FIRST_YEAR
 from workers.cli.importing.batches import BATCH_BYTES, LIMITS, NOT_WHOLE, Origin, ReadBatch, SheetReader, naming
 from workers.factory import now
 

@@ -13,7 +13,7 @@ from messages.history_report import HistoryAnswer, HistoryReport
 from workers.history_page import embedded, fills, gaps, wording
 from workers.portal.routing import Audience
 from workers.portal.visit import Visit, result_of
-from workers.web.console.guard import policy_with_style
+from workers.serving.guard import policy_with_style
 
 SEARCHERS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
 """Who is offered the pages of histories."""

@@ -12,7 +12,7 @@ from textwrap import wrap
 import segno
 from starlette.responses import Response
 
-from handlers.one_time_codes import RECOVERY_CODES, setup_address
+from handlers.secrets.one_time_codes import RECOVERY_CODES, setup_address
 from messages.account import AccountFactorAdded
 from workers.portal.fields import Hidden, Text
 from workers.portal.forms import Form

@@ -13,6 +13,7 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from messages.errors import PmpError
+from workers.serving.guard import Guard
 from workers.settings.web import Right
 from workers.web.console import (
     actions,
@@ -27,7 +28,6 @@ from workers.web.console import (
     search,
     shown,
 )
-from workers.web.console.guard import Guard
 from workers.web.console.visit import Handler, Site, guarded, signed_in, signed_out
 
 ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (

@@ -10,13 +10,13 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.needs import running
+from handlers.operations.needs import running
 from store.contract import Row, as_moment
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import Cause, Status
-from workers.consuming.rehearsal import Rehearsal
-from workers.operator_actions import DISCARD, REPLAY, Action, Decision, Extra, spaced
+from workers.operating.operator_actions import DISCARD, REPLAY, Action, Decision, Extra, spaced
+from workers.operating.rehearsal import Rehearsal
 from workers.web.console import shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Tried, Visit

@@ -14,13 +14,7 @@ from store.operations import message_history, unprocessed
 from store.operations.message_attempts import WORDS, PastAttempt
 from store.operations.message_history import MessageHistory
 from store.operations.unprocessed import Received
-from workers.operator_actions import (
-    DISCARD,
-    REPLAY,
-    open_dead_letter,
-    read_dead_letter,
-    spaced,
-)  # fmt: skip
+from workers.operating.operator_actions import DISCARD, REPLAY, open_dead_letter, read_dead_letter, spaced  # fmt: skip
 from workers.web.console import search, shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit

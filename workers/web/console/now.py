@@ -9,7 +9,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.needs import HELP, Need, running
+from handlers.operations.needs import HELP, Need, running
 from store.operations.flow import Passed, totals
 from store.operations.overview import DAY, Status
 from store.operations.unprocessed import SenderBacklog

@@ -9,13 +9,13 @@ from urllib.parse import urlencode
 
 from starlette.responses import Response
 
-from handlers.dates import age
+from handlers.program.dates import age
 from store.contract import Row, Transaction, as_moment
 from store.messaging import outbox
 from store.messaging.outbox import Channel
 from store.operations.message_history import addressee
 from store.operations.overview import OutboxCount
-from workers.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
+from workers.operating.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
 from workers.web.console import shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit

@@ -8,10 +8,10 @@ from datetime import date, datetime, timedelta
 
 from starlette.responses import Response
 
-from handlers.needs import late_sweeps
+from handlers.operations.needs import late_sweeps
 from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
 from store.operations.overview import LastRun
-from workers.operator_actions import run_sweep
+from workers.operating.operator_actions import run_sweep
 from workers.scheduling.scheduler import Scheduler
 from workers.web.console import shown
 from workers.web.console.pauses import pause

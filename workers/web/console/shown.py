@@ -8,8 +8,8 @@ from datetime import datetime, timedelta, tzinfo
 
 from markupsafe import Markup
 
-from handlers import dates
-from handlers.needs import shown_kind
+from handlers.operations.needs import shown_kind
+from handlers.program import dates
 from store.operations.overview import COUNTED_MAX
 
 _ADDRESS = re.compile(r"([A-Za-z0-9!#$%&'*+/=?^_`{|}~.-]+)@([A-Za-z0-9.-]+)")

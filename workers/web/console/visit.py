@@ -18,8 +18,8 @@ from handlers.context import Programme
 from store.contract import Store
 from store.operations.audit import Operator
 from workers.broker.findings import Finding
-from workers.consuming.rehearsal import Rehearsal
-from workers.operator_actions import Decision
+from workers.operating.operator_actions import Decision
+from workers.operating.rehearsal import Rehearsal
 from workers.settings import Settings
 from workers.settings.web import Right
 from workers.web.console import shown

@@ -24,7 +24,7 @@ from messages.history_report import (
     Prescriber,
     Similar,
 )
-from messages.identifiers import npi_is_valid
+from messages.values.identifiers import npi_is_valid
 from workers.history_page.assessments import cannot_tell, not_reached
 from workers.history_page.fills import drug_name, has_unknown_mme, remarks
 from workers.history_page.gaps import cautions_of, has_mme, late_pharmacies, notices_of, similar_to

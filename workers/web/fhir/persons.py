@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import Final
 
-from handlers.names import name_words
+from handlers.patients.names import name_words
 from messages.history import OtherName
 from workers.web.fhir.elements import Address, Name
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from handlers.names import name_words, surname
+from handlers.patients.names import name_words, surname
 from store.accounts import numbers
 from store.accounts.numbers import Holder
 from store.contract import Transaction

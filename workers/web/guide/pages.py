@@ -21,8 +21,8 @@ from messages.errors import Permanent, UnknownKind
 from messages.message import Message, kinds
 from messages.problems import problems, refusals_of
 from messages.samples import sample_of
-from workers import specifications
-from workers.web.console.guard import HEADERS
+from workers.serving.guard import HEADERS
+from workers.web import specifications
 from workers.web.guide.fields import fields_of
 
 _TEMPLATES = Environment(

@@ -18,7 +18,7 @@ from messages.account import (
     AccountPasswordSet,
 )
 from messages.message import Message
-from store.sqlite import SqliteTransaction
+from store.engines.sqlite import SqliteTransaction
 from tests.helpers.account_life import ROBIN, account, fail, log_in, secret_link
 from tests.unit.handlers.bench import NOW, PASSWORD, Bench
 

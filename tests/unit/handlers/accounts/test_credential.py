@@ -9,7 +9,7 @@ import pytest
 
 from handlers.accounts.states import lapses_on
 from handlers.outcomes import Defer, Done, Outcome, Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
 from store.accounts import accounts, credentials, terms
 from store.contract import Transaction

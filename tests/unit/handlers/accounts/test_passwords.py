@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from handlers.accounts.passwords import hash_first_password, hash_new_password, is_common, weaknesses
 from handlers.context import PrepareContext
 from handlers.outcomes import Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from tests.unit.handlers.bench import NOW, example_programme
 

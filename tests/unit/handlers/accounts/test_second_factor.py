@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.one_time_codes import code_at, step_of
 from handlers.outcomes import DONE, Done
 from handlers.secrets import Vault, new_private_key
+from handlers.secrets.one_time_codes import code_at, step_of
 from messages.account import AccountFactorRemoved, AccountLoginSucceeded
 from messages.session import SessionCodeEntered, session_hash
 from store.accounts import factors

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from handlers.outcomes import DONE, Done
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.account import (
     AccountDeactivated,
     AccountEmailChangeConfirmed,

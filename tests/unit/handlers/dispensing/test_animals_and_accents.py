@@ -4,7 +4,7 @@ import pytest
 
 from handlers.dispensing.parsing import Detail, read_file
 from handlers.dispensing.register_checks import RegisterChecks
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.dispensing.drugs import Drug
 from tests.helpers.records import NOW
 

@@ -8,7 +8,7 @@ import pytest
 
 from handlers._legacy import read_drugs
 from handlers.dispensing.parsing import check_rules
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.asap.reader import check_file
 from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, json_record, kept, load_drugs
 from tests.unit.handlers.conftest import OpenBench

@@ -12,7 +12,7 @@ from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.parsing import ReadSubmission, read_file
 from handlers.dispensing.register_checks import RegisterChecks
 from handlers.dispensing.reports import result_of
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.dispensing.dispensers import Dispenser
 from tests.helpers.pharmacy_files import OPIOID, TABLE, dispensing, file
 

@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from handlers.dates import is_business_day
 from handlers.dispensing.deadlines import (
     business_days_overdue,
     cover_due_on,
@@ -17,7 +16,8 @@ from handlers.dispensing.deadlines import (
     due_on,
     overdue_cover,
 )
-from handlers.policy import Policy
+from handlers.program.dates import is_business_day
+from handlers.program.policy import Policy
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.dispensers import Period
 

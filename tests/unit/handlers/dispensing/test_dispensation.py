@@ -21,7 +21,7 @@ from handlers.dispensing.submissions import (
     records_submitted,
 )
 from handlers.outcomes import Done, Outcome, Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.registry import outcome_of
 from handlers.secrets import Vault
 from messages.codec import Limits, decode
@@ -29,8 +29,8 @@ from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import Envelope
 from store.contract import Store, Transaction
 from store.dispensing import submissions
-from store.postgres import open_postgres
-from store.sqlite import open_sqlite
+from store.engines.postgres import open_postgres
+from store.engines.sqlite import open_sqlite
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void, write_zero_report
 from tests.helpers.contexts import handler_context
 

@@ -10,8 +10,8 @@ from datetime import date, timedelta
 import pytest
 
 from handlers.outcomes import Done
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from messages.dispensation import DispensationRecordSubmitted
 from messages.message import GROUPS
 from notifier.render import preview_of

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from handlers.dispensing.parsing import read_file
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.switching.fills import read_fills
 from messages.import_ import ImportFills
 from messages.record_layout import VERSION

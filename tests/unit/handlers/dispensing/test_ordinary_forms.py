@@ -13,9 +13,9 @@ from datetime import timedelta
 import pytest
 
 from handlers.dispensing.json_records import read_list
-from handlers.dispensing.originals import read_ingredients, read_original
 from handlers.dispensing.parsing import read_file
-from handlers.policy import Policy
+from handlers.patients.originals import read_ingredients, read_original
+from handlers.program.policy import Policy
 from messages.asap.reader import Reading, check_file
 from messages.asap.table import VERSIONS
 from messages.dispensation import DispensationRecordsSubmitted

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from handlers.dispensing.parsing import read_file
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from tests.helpers.pharmacy_files import dispensing, file
 from tests.unit.handlers.bench import NOW
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from handlers.dispensing.json_records import read_list
 from handlers.dispensing.parsing import ReadSubmission, read_file
 from handlers.outcomes import Done
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.asap.table import Field, table
 from messages.dispensation import (
     DispensationFileSubmitted,

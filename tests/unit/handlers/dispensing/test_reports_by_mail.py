@@ -12,7 +12,7 @@ from datetime import date
 
 import pytest
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted
 from notifier.render import Preview, preview_of
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void, write_zero_report

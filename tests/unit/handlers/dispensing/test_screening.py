@@ -9,7 +9,7 @@ import pytest
 from pydantic import ValidationError
 
 from handlers.outcomes import Defer, Done, Refuse
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserExemptionDeclared
 from tests.helpers.pharmacy_files import (

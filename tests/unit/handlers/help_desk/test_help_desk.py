@@ -9,9 +9,9 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from handlers.dates import help_desk_is_open
 from handlers.help_desk.targets import add_open_time, promise
-from handlers.policy import Policy, ResolutionTargets, ResponseTargets
+from handlers.program.dates import help_desk_is_open
+from handlers.program.policy import Policy, ResolutionTargets, ResponseTargets
 from messages.ticket import Category
 from store.help_desk.ticket_targets import TargetName
 

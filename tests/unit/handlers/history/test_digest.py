@@ -9,8 +9,8 @@ from handlers.history.digest import duplicates_found, mixes_reported, requests_w
 from messages.dispenser import DispenserRegistered
 from messages.review import ReviewCaseOpened
 from store.contract import Transaction
+from store.patients import proposals
 from store.registration import agencies
-from store.reviews import proposals
 from tests.helpers.histories import Office
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.records import NOW, know_drugs

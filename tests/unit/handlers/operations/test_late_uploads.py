@@ -1,8 +1,8 @@
 """An SFTP server's late uploads need an operator."""
 
-from handlers import needs
+from handlers.operations import needs
 from handlers.outcomes import DONE
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.dispensation import DispensationUploadsDelayed
 
 

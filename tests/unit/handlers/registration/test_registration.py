@@ -9,7 +9,7 @@ import pytest
 from pydantic import ValidationError
 
 from handlers.outcomes import DONE, Refuse
-from handlers.roles import Role, standard_roles
+from handlers.program.roles import Role, standard_roles
 from messages.approval import ApprovalAdministratorDecided
 from messages.registration import (
     RegistrationEmailVerified,

@@ -8,9 +8,9 @@ from typing import Literal, get_args
 
 import pytest
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
+from handlers.program.roles import Role, standard_roles
 from handlers.registration.states import PENDING, STEPS, Facts, lateness, missing, state_of, wanted_of_applicant
-from handlers.roles import Role, standard_roles
 from store.registration.documents import Document
 from store.registration.registrations import Closed
 

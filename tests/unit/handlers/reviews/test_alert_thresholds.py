@@ -6,8 +6,8 @@ import time
 from datetime import date, timedelta
 from decimal import Decimal
 
-from handlers.dispensing.ingredients import factors
-from handlers.policy import Policy
+from handlers.drugs.ingredients import factors
+from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of
 from handlers.reviews.supply import Supply, daily_mme
 from store.dispensing.drugs import Composition, Drug

@@ -7,8 +7,8 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.dispensing.originals import read_original
-from handlers.policy import Policy
+from handlers.patients.originals import read_original
+from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
 from handlers.reviews.clinical_alerts import alerts_of, switched_on
 from handlers.reviews.refills import with_refills

@@ -7,7 +7,7 @@ from itertools import permutations
 
 import pytest
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.reviews.treatments import (
     course_of,
     is_continuous,

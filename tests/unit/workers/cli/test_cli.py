@@ -90,10 +90,10 @@ def test_a_reader_that_has_seen_enough_is_no_fault(store: Path) -> None:
 def test_a_pipe_that_breaks_elsewhere_is_not_taken_for_a_reader_gone() -> None:
     """Somebody still reads the output: nothing is passed over in silence."""
     script = (
-        "import os, sys, handlers.roles, workers.cli\n"
+        "import os, sys, handlers.program.roles, workers.cli\n"
         "reads, writes = os.pipe()\n"
         "os.close(reads)\n"
-        "handlers.roles.load_roles = lambda *_: os.write(writes, b'to a server')\n"
+        "handlers.program.roles.load_roles = lambda *_: os.write(writes, b'to a server')\n"
         "sys.exit(workers.cli.main(['roles']))"
     )
     done = run(script, subprocess.PIPE)
@@ -106,7 +106,7 @@ def test_a_fault_of_ours_is_not_one_of_the_input(pmp: Pmp, monkeypatch: pytest.M
     def raises(*_: object) -> None:
         raise KeyError("Zoe Quick")
 
-    monkeypatch.setattr("handlers.roles.load_roles", raises)
+    monkeypatch.setattr("handlers.program.roles.load_roles", raises)
     code, out, err = pmp("roles")
     assert (code, out) == (EXIT_CODE, "")
     assert err.startswith("pmp: This is a bug in pmp (KeyError).")
@@ -185,7 +185,7 @@ def test_migrate_makes_the_tables_once(site: Path, pmp: Pmp) -> None:
 
 def test_a_locked_store_is_69(store: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """A store that another process holds is away: the same command works later."""
-    monkeypatch.setattr("store.sqlite._BUSY_SECONDS", 0.05)
+    monkeypatch.setattr("store.engines.sqlite._BUSY_SECONDS", 0.05)
     with closing(sqlite3.connect(store, isolation_level=None)) as other:
         other.execute("BEGIN IMMEDIATE")
         code, _, err = pmp("dead-letters", "replay", "1", "--why", "mended")
@@ -196,7 +196,7 @@ def test_a_locked_store_is_69(store: Path, pmp: Pmp, monkeypatch: pytest.MonkeyP
 
 def test_a_process_that_never_gets_its_store_is_69(store: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its last sentence says what it waited for, how long, and which setting decides."""
-    monkeypatch.setattr("store.sqlite._BUSY_SECONDS", 0.02)
+    monkeypatch.setattr("store.engines.sqlite._BUSY_SECONDS", 0.02)
     monkeypatch.setenv("PMP_STORE_PATIENCE_SECONDS", "0.1")
     with locked(store):
         code, out, err = pmp("scheduler")

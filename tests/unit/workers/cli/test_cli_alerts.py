@@ -12,7 +12,7 @@ import pytest
 from messages.patient import PatientAlertPosted
 from messages.samples import sample_of
 from store.contract import Transaction
-from store.reviews import alerts
+from store.patients import alerts
 from tests.unit.workers.cli.filled_store import Pmp, in_store, rows
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)

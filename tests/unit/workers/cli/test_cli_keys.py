@@ -11,8 +11,8 @@ import structlog
 from structlog.testing import capture_logs
 
 from tests.releases.stores.copies import HERE, restore
-from workers import key_uses
 from workers.factory import open_store
+from workers.operating import key_uses
 from workers.settings import load_settings
 
 SETTINGS = json.loads((HERE / "settings.json").read_text())

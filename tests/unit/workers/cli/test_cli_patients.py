@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from store.contract import Transaction
-from store.reviews import proposals
+from store.patients import proposals
 from tests.helpers.records import NOW
 from tests.unit.workers.cli.filled_store import Pmp, in_store, rows
 

@@ -8,7 +8,7 @@ from datetime import date
 
 import pytest
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.errors import BrokerAway
 from store.dispensing import dispensers, publishers
 from store.dispensing.dispensers import Dispenser

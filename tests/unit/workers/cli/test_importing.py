@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from handlers.one_time_codes import code_at
-from handlers.publishers import Publishers, all_rights
+from handlers.program.publishers import Publishers, all_rights
+from handlers.secrets.one_time_codes import code_at
 from messages.account import AccountLoginAttempted, AccountLoginSucceeded
 from messages.credential import CredentialChanged
 from messages.delegate import DelegateUnlinked

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from handlers.context import Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
 from messages.answer import Answer
 from messages.codec import Limits

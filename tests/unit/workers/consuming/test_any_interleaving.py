@@ -15,13 +15,13 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from handlers.context import Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from messages.codec import Limits, encode
 from messages.envelope import Envelope
 from messages.errors import StoreAway
 from messages.message import GROUPS
-from store.sqlite import SqliteStore
+from store.engines.sqlite import SqliteStore
 from tests.helpers.contexts import quick_vault
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, sqlite_with_tables
 from tests.helpers.site import Counted, example_ticket

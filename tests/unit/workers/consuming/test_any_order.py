@@ -14,8 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from handlers.context import Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from messages.codec import Limits, encode
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred
 from messages.envelope import Envelope

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from handlers.outcomes import Defer
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from messages.errors import FieldFault, Invalid, Malformed, NotAuthorised, UnknownKind
 from store.contract import Conflict

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 from datetime import date
 
-from handlers.reviews.patient_identity import key_of
+from handlers.patients.lookup import key_of
 from messages.patient import IdentifyingFacts, NamedPatient
 from messages.review import ReviewRequested
 from store.contract import Transaction

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.dispensation import DispensationRecordsSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
 from messages.envelope import Envelope

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from handlers.kept_bodies import REFUSED_BYTES_MAX, open_body, seal_body
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from handlers.secrets import Vault, new_private_key
+from handlers.secrets.kept_bodies import REFUSED_BYTES_MAX, open_body, seal_body
 from messages.codec import Limits
 from messages.envelope import BEGINNING_BYTES, Envelope, Whole, digest_of
 from messages.errors import Permanent

@@ -9,7 +9,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.answer import Answer
 from messages.message import GROUPS
 from store.messaging import dead_letters

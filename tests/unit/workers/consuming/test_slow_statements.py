@@ -9,13 +9,13 @@ import asyncpg
 import pytest
 
 from handlers.context import Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from messages.codec import Limits
 from messages.errors import StoreAway, StoreTooSlow
 from messages.message import GROUPS
+from store.engines.postgres import open_postgres
 from store.messaging import deferred, inbox
-from store.postgres import open_postgres
 from tests.helpers.contexts import quick_vault
 from tests.helpers.site import Counted
 from tests.unit.workers.processing import BEGIN, Bench, Clock, ticket
@@ -86,7 +86,7 @@ async def test_the_lock_of_another_session_blames_no_message(bench_with, other, 
 
 @pytest.mark.parametrize(("query", "driver_seconds"), [("statement_timeout=300", 70), ("statement_timeout=0", 1)])
 async def test_both_time_limits_of_a_statement_mean_too_slow(bench_with, monkeypatch, query, driver_seconds):
-    monkeypatch.setattr("store.postgres._COMMAND_SECONDS", driver_seconds)
+    monkeypatch.setattr("store.engines.postgres._COMMAND_SECONDS", driver_seconds)
     bench = await bench_with(query)
     with pytest.raises(StoreTooSlow):
         await bench.store.write(lambda tx: tx._connection.execute("SELECT pg_sleep(30)"))

@@ -16,14 +16,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from handlers.context import Programme
-from handlers.policy import Policy
-from handlers.publishers import Publishers
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
 from messages.codec import Limits
 from messages.envelope import ASAP, Envelope
 from messages.errors import StoreAway
 from store.contract import Store
-from store.sqlite import open_sqlite
+from store.engines.sqlite import open_sqlite
 from tests.helpers.databases import sqlite_with_tables
 from tests.helpers.pharmacy_files import dispensing, file
 from workers.consuming.attempt import Attempt

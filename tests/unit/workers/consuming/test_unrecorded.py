@@ -6,7 +6,7 @@ from datetime import timedelta
 from messages.answer import Answer
 from messages.session import SessionChecked, SessionEnded, session_hash
 from store.accounts import sessions
-from store.operations import changes
+from store.recovery import changes
 from tests.unit.workers.processing import bench, enveloped, threads
 
 __all__ = ["bench", "threads"]

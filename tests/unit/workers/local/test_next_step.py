@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from handlers.publishers import Publishers
+from handlers.program.publishers import Publishers
 from messages.errors import Misconfigured
 from workers.local import private
 from workers.local.next_step import next_step

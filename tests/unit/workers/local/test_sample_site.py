@@ -10,8 +10,8 @@ from tests.helpers.records import NOW, bring, record
 from workers.local.sample_account import add_test_account
 from workers.local.sample_site import is_new
 from workers.local.up import with_portal
+from workers.serving.serve import bound
 from workers.settings import load_settings
-from workers.web.serve import bound
 
 
 @pytest.mark.parametrize("past", ["nothing", "records", "an earlier run"])

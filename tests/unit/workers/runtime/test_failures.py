@@ -17,13 +17,13 @@ from structlog.testing import capture_logs
 from handlers.context import Context, Programme
 from handlers.digest import DigestContext
 from handlers.operations.digest import failing
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import AnySweep, ChoreSweep, sweeps
 from messages.errors import Misconfigured, StoreTooSlow
+from store.engines.sqlite import SqliteStore
 from store.operations import failures
 from store.operations.failures import Failure
-from store.sqlite import SqliteStore
 from tests.helpers.databases import sqlite_store
 from tests.helpers.servers import time_passes
 from workers.broker.amqp_frames import Delivered, DeliveryBuffer

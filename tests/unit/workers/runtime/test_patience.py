@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 
 from messages.errors import Misconfigured, StoreAway
 from store.contract import Store
-from store.sqlite import open_sqlite
+from store.engines.sqlite import open_sqlite
 from tests.helpers.site import locked, until
 from workers.runtime.process import Opening, migrated
 
@@ -43,7 +43,7 @@ def fresh_log(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 async def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A store without its tables, of which one look takes no time."""
-    monkeypatch.setattr("store.sqlite._BUSY_SECONDS", 0.02)
+    monkeypatch.setattr("store.engines.sqlite._BUSY_SECONDS", 0.02)
     path = tmp_path / "pmp.db"
     await (await open_sqlite(path)).close()
     return path

@@ -7,7 +7,7 @@ import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from store.messaging import inbox
 from store.operations import proofs
 from store.operations.proofs import Proof

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from handlers.context import Programme
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import IntervalSweep, sweeps
 from messages.errors import StoreAway
-from store.sqlite import SqliteStore
+from store.engines.sqlite import SqliteStore
 from tests.helpers.databases import Fault, FaultyStore, sqlite_store
 from tests.helpers.site import Counted
 from workers.scheduling.scheduler import Scheduler

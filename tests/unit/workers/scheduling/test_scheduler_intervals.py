@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from handlers.help_desk.targets import promise
-from handlers.policy import Policy
+from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from messages.errors import StoreAway
 from store.contract import Store, Transaction
+from store.engines.sqlite import SqliteStore, open_sqlite
 from store.help_desk import ticket_targets, tickets
-from store.sqlite import SqliteStore, open_sqlite
 from tests.helpers.databases import Fault, FaultyStore, sqlite_with_tables
 from tests.helpers.help_desk import opened
 from tests.helpers.site import Counted

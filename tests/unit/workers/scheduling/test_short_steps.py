@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from handlers.sweeps import change, daily, sweeps
 from store.accounts import factors
-from store.sqlite import SqliteStore
+from store.engines.sqlite import SqliteStore
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.work_for_sweeps import NOW, PROGRAMME, TODAY, fill, in_order
 from workers.scheduling.scheduler import Scheduler

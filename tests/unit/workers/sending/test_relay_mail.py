@@ -18,10 +18,10 @@ from pydantic import JsonValue
 from messages.errors import MailerMisconfigured, StoreAway
 from notifier.render import Mail, Renderer
 from notifier.transport import Accepted, BeforeFinal, Refused, Sent, ServerMisconfigured, Temporary, Unknown
+from store.engines.sqlite import SqliteStore
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
 from store.operations.audit import Operator
-from store.sqlite import SqliteStore
 from tests.helpers.databases import Fault, FaultyStore, sqlite_store
 from tests.helpers.people import SENDER, example_renderer
 from tests.helpers.site import Counted

@@ -6,11 +6,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from notifier.transport import Refused
+from store.engines.sqlite import SqliteStore
 from store.messaging import bounces, outbox
 from store.messaging.bounces import Bounce
 from store.messaging.outbox import OutgoingMessage
 from store.messaging.recipients import RecipientRules
-from store.sqlite import SqliteStore
 from tests.helpers.databases import sqlite_with_tables
 from tests.helpers.people import example_renderer
 from tests.helpers.site import Counted

@@ -16,9 +16,9 @@ from notifier.render import Mail
 from notifier.smtp import SmtpSettings, SmtpTransport
 from notifier.transport import BeforeFinal, Sent, ServerMisconfigured, Temporary, Transport
 from store.contract import Store, as_text
+from store.engines.sqlite import SqliteStore
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
-from store.sqlite import SqliteStore
 from tests.helpers.databases import Fault, FaultyStore, sqlite_store
 from tests.helpers.mail_sink import MailSink, Stall
 from tests.helpers.people import example_renderer

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from handlers import needs
-from handlers.policy import Policy
+from handlers.operations import needs
+from handlers.program.policy import Policy
 from notifier.smtp import SmtpSettings, SmtpTransport
 from notifier.transport import Refused, Temporary
 from store.messaging import outbox

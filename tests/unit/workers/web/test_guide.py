@@ -11,7 +11,7 @@ from messages.envelope import JSON
 from messages.message import kinds
 from messages.problems import problems
 from tests.helpers.web import Browser
-from workers import specifications
+from workers.web import specifications
 from workers.web.entrance import file_name_in
 from workers.web.guide.fields import fields_of
 from workers.web.guide.pages import guide_routes

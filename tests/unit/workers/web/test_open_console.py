@@ -12,8 +12,8 @@ from starlette.types import Receive, Scope, Send
 
 from messages.errors import Misconfigured
 from tests.helpers.web import Browser
+from workers.serving.guard import Guard
 from workers.settings import load_settings
-from workers.web.console.guard import Guard
 from workers.web.role import refuse_open_console
 
 GOOD: dict[str, Any] = {

@@ -1,0 +1,73 @@
+"""Find a person under another birth date, by the names with an identity number, or with phone and street (rule 85)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final
+
+from handlers.patients.clues import clues_of, number_clues, phone_of
+from handlers.patients.matching import Names, street_of
+from handlers.patients.names import sounds_of
+from handlers.patients.namesakes import Entry, contradictions, differing
+from handlers.patients.written_forms import identity_in
+from store.contract import Transaction
+from store.patients import clues, identities
+from store.patients.identities import Identity
+
+_FORMS_MAX: Final = 200
+"""So many people of one name are considered, those with the patient's ZIP code first."""
+_FEW: Final = 2
+
+
+async def keys_to_compare(tx: Transaction, own: Sequence[Entry], unread: Collection[Identity] = ()) -> list[str]:
+    """Return the keys of people with the patient's names whose records are worth reading.
+
+    These are all who have the ZIP code or a rare name. Of the others, the stored clues tell who has one of the patient's numbers.
+    ``unread`` has people of these names in the newest records. Their clues are not stored yet, so they come last.
+    """
+    telling = [one for one in differing(own) if one.traits.numbers or phone_of(one)]
+    forms, found = {identity_in(one.row, one.key) for one in telling}, set[Identity]()
+    for form in forms:
+        named = await identities.same_name(tx, form, sounds=sounds_of(form.last_name, form.first_name), most=_FORMS_MAX)
+        found.update(one for one in named if _names(one) == _names(form))
+    found.update(unread if telling else ())
+    zips = {one.zip for one in forms}
+    near = {one.patient_key for one in found if one.zip in zips or len(found) <= _FEW}
+    far = {one.patient_key: one.born_on for one in found if one.patient_key not in near}
+    wanted = {clue for born_on in set(far.values()) for one in telling for clue in clues_of(one, born_on)}
+    holders = {one.holder for one in await clues.holders(tx, wanted)} if wanted else set()
+    unknown = {one.patient_key for one in unread} & far.keys() - holders
+    return [*sorted(holders & far.keys()), *sorted(near), *sorted(unknown)]
+
+
+def has_same_name(one: Identity, form: Identity) -> bool:
+    """Tell whether ``keys_to_compare`` finds a written form for a patient's form, once the projection has stored it."""
+    return identities.is_namesake(one, form) and _names(one) == _names(form)
+
+
+def differ_in_birth_date(own: Iterable[Entry], others: Iterable[Entry]) -> bool:
+    """Tell whether two patients are probably one person, although a pharmacy has another birth date."""
+    theirs = differing(others)
+    pairs = [(one, other) for one in differing(own) for other in theirs]
+    facts = {fact for one, other in pairs for fact in contradictions(one.traits, other.traits)}
+    if "different suffixes" in facts:  # a child's record may have the number of the parent
+        return False
+    may_be_relatives = bool(facts) or any(one.traits.generation != other.traits.generation for one, other in pairs)
+    return any(
+        _have_one_number(one, other) or (not may_be_relatives and _have_one_home(one, other))
+        for one, other in pairs
+        if _names(identity_in(one.row, one.key)) == _names(identity_in(other.row, other.key))
+    )
+
+
+def _names(one: Identity) -> tuple[str, ...]:
+    return Names.written(one.last_name, one.first_name).both
+
+
+def _have_one_number(one: Entry, other: Entry) -> bool:
+    return bool(number_clues(one, other.row["patient_born_on"]) & number_clues(other))
+
+
+def _have_one_home(one: Entry, other: Entry) -> bool:
+    home, its = ((phone_of(each), street_of(each.original("PAT12"))) for each in (one, other))
+    return all(home) and home == its

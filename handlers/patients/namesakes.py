@@ -1,0 +1,238 @@
+"""Separate the patients who share a key: namesakes, and the animals of one owner (rule 82).
+
+Only the text of a record as it was sent has the facts for this. They are read when somebody needs them, so storing costs nothing.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from itertools import combinations
+from typing import Final, NamedTuple
+
+from handlers.patients.keys import Person, is_animal, part_of, patient_key, short_zip
+from handlers.patients.names import all_words, generation_of, repaired
+from handlers.patients.originals import Original, patient_text, read_original
+from messages.asap.fields import PLACEHOLDERS, species_of
+from store.contract import Row
+from store.reviews.treatments import RecordKey
+
+_NO_NAMES: Final = frozenset(
+    {*("".join(all_words(one)) for one in PLACEHOLDERS), "nmn", "nmi", "null", "nomiddlename", "xx"}
+)
+_NO_ANIMALS: Final = frozenset({"no", "nil", "self", "person", "notapplicable", "noanimal", "notananimal", "nopet"})
+_OF_A_PHARMACY: Final = "03"
+_OF_ANY_KIND: Final = frozenset({"00", "09", "99"})
+"""PAT02: 03 is a number of the pharmacy's own system. Those of no type, of a vendor and "other" cannot be compared."""
+_NO_NUMBER: Final = re.compile(r"\D*|(.)\1*|1234567890?")
+
+
+class Number(NamedTuple):
+    """An identity number. The issuer is empty if the record does not name it."""
+
+    kind: str
+    issuer: str
+    text: str
+
+
+class Traits(NamedTuple):
+    """What separates patients with one key. ``animal`` is None for a person, and empty for an animal without a name."""
+
+    middle: tuple[str, ...] = ()
+    numbers: tuple[Number, ...] = ()
+    animal: str | None = None
+    generation: int = 0
+
+    def id_under(self, key: str, zip_code: str = "") -> str:
+        """Return the id of the patient with these traits."""
+        numbers = [str(self.generation), *(text for number in self.numbers for text in number)]
+        return key + part_of(
+            key, zip_code, " ".join(self.middle), *numbers, "-" if self.animal is None else self.animal
+        )
+
+
+class Entry(NamedTuple):
+    """A stored record, with what it says about its patient. Only the patient's fields of ``original`` are this record's."""
+
+    row: Row
+    key: str
+    zip: str
+    traits: Traits
+    original: Original
+
+    @property
+    def record(self) -> RecordKey:
+        """Return the columns that identify the record."""
+        return tuple(self.row[:6])
+
+    @property
+    def ids(self) -> tuple[str, ...]:
+        """Return all ids that the patient of this record can have been given: by ZIP code, by traits, and by both."""
+        key = self.key
+        return key + part_of(key, self.zip), self.traits.id_under(key), self.traits.id_under(key, self.zip)
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """The records of one patient, oldest first. If ``is_unclear``, they fit several namesakes."""
+
+    entries: Sequence[Entry]
+    is_unclear: bool = False
+
+
+def entry_in(row: Row) -> Entry:
+    """Return what a record says about its patient. The row has the columns of ``fills.of_keys``."""
+    original, person = read_original(row["original"]), Person(*row[6:12])
+    animal = animal_in(person.species, original)
+    if animal is not None:
+        traits = Traits(animal=" ".join(middle_words(animal)))
+    else:
+        numbers = _numbers(row["dispenser"], original("PAT01"), original("PAT02"), original("PAT03"))
+        if second := original("PAT06"):
+            numbers = tuple(
+                sorted({*numbers, *_numbers(row["dispenser"], original("PAT04"), original("PAT05"), second)})
+            )
+        traits = Traits(
+            middle_words(original("PAT09")), numbers, None, generation_of(f"{person.last_name} {original('PAT11')}")
+        )
+    return Entry(row, patient_key(person), short_zip(person.zip), traits, original)
+
+
+def entries_in(rows: Iterable[Row]) -> list[Entry]:
+    """Return each record once, oldest first. Of two rows of one record, the later one counts."""
+    read: dict[tuple[object, ...], Entry] = {}
+    found = {}
+    for row in rows:
+        written = _written(row)
+        first = read.get(written) or read.setdefault(written, entry_in(row))
+        found[row["filled_on"], row[:6]] = Entry(row, *first[1:])
+    return [found[record] for record in sorted(found)]
+
+
+def differing_in(rows: Iterable[Row]) -> list[Entry]:
+    """Return one of each set of rows that say the same about their patient. The others are not parsed."""
+    return [entry_in(row) for row in {_written(row): row for row in rows}.values()]
+
+
+def _written(row: Row) -> tuple[object, ...]:
+    return row["dispenser"], row[6:12], patient_text(row["original"])
+
+
+def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
+    """Return one of each set of records that say the same about their patient."""
+    return {one.original: one for one in entries}.values()
+
+
+def animal_in(species: str, original: Original) -> str | None:
+    """Return the name of the animal in a record, which may be empty; None if the patient is a person."""
+    return animal_named(species, original("PAT23"))
+
+
+def animal_named(species: str, name: str) -> str | None:
+    """Return the same as ``animal_in``, from the text of PAT23."""
+    return repaired(name) if is_animal(species_of(species, name)) else None
+
+
+def stray_animal_in(row: Row, original: Original) -> str:
+    """Return the name of an animal in the record of a person, if it has one. Many programs send the species 01 by default."""
+    name = original("PAT23")
+    if not name or animal_named(row["species"], name) is not None or animal_named("", name) is None:
+        return ""
+    own = all_words(f"{row['patient_last_name']} {row['patient_first_name']} {original('PAT09')} {original('PAT11')}")
+    words = middle_words(name)
+    is_own = all(word in own or len(word) == 1 for word in words)
+    return "" if is_own or "".join(words) in _NO_ANIMALS else repaired(name)
+
+
+@lru_cache(maxsize=1024)
+def middle_words(text: str) -> tuple[str, ...]:
+    """Return the words and initials of a middle name. A placeholder such as NMN has none."""
+    words = all_words(text)
+    return () if "".join(words) in _NO_NAMES else words
+
+
+@lru_cache(maxsize=1024)
+def _numbers(dispenser: str, issuer: str, kind: str, text: str) -> tuple[Number, ...]:
+    kind, text = kind.zfill(2), "".join(filter(str.isalnum, text)).upper().lstrip("0")
+    if kind in _OF_ANY_KIND or _NO_NUMBER.fullmatch(text):
+        return ()
+    return (Number(kind, dispenser if kind == _OF_A_PHARMACY else issuer.upper(), text),)
+
+
+def is_other_middle_name(one: Sequence[str], other: Sequence[str]) -> bool:
+    """Tell whether two middle names contradict each other. A missing name, an initial or one of two names does not."""
+    fewer, more = sorted((one, other), key=len)
+    if "".join(one) == "".join(other):
+        return False
+    return not all(any(word in (whole, whole[0]) or whole == word[0] for whole in more) for word in fewer)
+
+
+def contradictions(one: Traits, other: Traits) -> set[str]:
+    """Return the facts that cannot be those of one person."""
+    found = {"different middle names"} if is_other_middle_name(one.middle, other.middle) else set()
+    if one.generation and other.generation and one.generation != other.generation:
+        found.add("different suffixes")
+    others = set(other.numbers) - set(one.numbers)
+    if any(mine[:2] == theirs[:2] for mine in set(one.numbers) - set(other.numbers) for theirs in others):
+        found.add("different identity numbers")
+    return found
+
+
+def evidence_of_namesakes(entries: Collection[Entry]) -> set[str]:
+    """Return why these records are not those of one person. The texts name nobody, and change if another person appears."""
+    written = {one.traits for one in entries if one.traits.animal is None}
+    found = {fact for pair in combinations(written, 2) for fact in contradictions(*pair)}
+    persons = len(_persons(written)[0]) if found else 1
+    return {f"{fact}: {persons} persons" for fact in found}
+
+
+def namesakes(entries: Sequence[Entry]) -> list[Group]:
+    """Return the records of each person. Records that fit several persons stay apart from all of them."""
+    persons, unclear = _persons({one.traits for one in entries})
+    groups = [Group([one for one in entries if one.traits in person]) for person in persons]
+    apart: dict[tuple[Traits, str], list[Entry]] = defaultdict(list)
+    for one in entries:
+        if one.traits in unclear:
+            apart[one.traits, one.zip].append(one)
+    return groups + [Group(found, is_unclear=True) for found in apart.values()]
+
+
+def _persons(written: Iterable[Traits]) -> tuple[list[list[Traits]], set[Traits]]:
+    """Return the traits of each person, and those that fit several. The most complete ones are placed first."""
+    in_order = sorted(written, key=lambda one: (-len(one.numbers), -len("".join(one.middle)), -one.generation, one))
+    persons: list[list[Traits]] = []
+    rest = []
+    for one in in_order:
+        if _fitting(one, persons):
+            rest.append(one)
+        else:
+            persons.append([one])
+    unclear = set()
+    for one in rest:
+        fitting = _fitting(one, persons)
+        if len(fitting) > 1:
+            fitting = [
+                person for person in fitting if any({*one.numbers} & {*its.numbers} for its in person)
+            ] or fitting
+        if len(fitting) > 1:
+            unclear.add(one)
+        elif fitting:
+            fitting[0].append(one)
+        else:
+            persons.append([one])
+    return persons, unclear
+
+
+def _fitting(one: Traits, persons: Iterable[list[Traits]]) -> list[list[Traits]]:
+    return [person for person in persons if not any(contradictions(one, other) for other in person)]
+
+
+def by_animal(entries: Iterable[Entry]) -> Mapping[str | None, Sequence[Entry]]:
+    """Return the records of each animal by its name. Those of persons are under None."""
+    found: dict[str | None, list[Entry]] = defaultdict(list)
+    for one in entries:
+        found[one.traits.animal].append(one)
+    return found

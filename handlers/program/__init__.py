@@ -1,0 +1,1 @@
+"""What each state sets for its program: the numbers of the rules, the calendar, roles and publishers."""

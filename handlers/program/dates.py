@@ -1,0 +1,90 @@
+"""Business days, the hours of the help desk, and dates in e-mails (rules 40, 72)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import date, datetime, timedelta
+from typing import TypeVar
+
+from handlers.program.policy import Policy
+
+K = TypeVar("K")
+
+
+def is_business_day(day: date, policy: Policy) -> bool:
+    """Return whether a day is no weekend, no state holiday and no closing day of the programme."""
+    return day.weekday() < 5 and day not in policy.holidays and day not in policy.closing_days
+
+
+def next_business_day(day: date, policy: Policy) -> date:
+    """Return the first business day after a local date."""
+    day += timedelta(days=1)
+    while not is_business_day(day, policy):
+        day += timedelta(days=1)
+    return day
+
+
+def help_desk_is_open(moment: datetime, policy: Policy) -> bool:
+    """Return whether the help desk is open at this moment (rule 72)."""
+    here = moment.astimezone(policy.zone)
+    is_in_hours = policy.help_desk_opens <= here.time() < policy.help_desk_closes
+    return is_in_hours and is_business_day(here.date(), policy)
+
+
+def next_opening(moment: datetime, policy: Policy) -> datetime | None:
+    """Return when the help desk opens next, or None if it is open (rule 74)."""
+    if help_desk_is_open(moment, policy):
+        return None
+    here = moment.astimezone(policy.zone)
+    day = here.date()
+    if not (is_business_day(day, policy) and here.time() < policy.help_desk_opens):
+        day = next_business_day(day, policy)
+    return datetime.combine(day, policy.help_desk_opens, tzinfo=policy.zone)
+
+
+def moment_text(moment: datetime, policy: Policy) -> str:
+    """Return a moment as e-mails show it: ``Monday, June 15, 2026, 11:00 AM EDT``."""
+    here = moment.astimezone(policy.zone)
+    return f"{day_text(here)}, {here:%-I:%M %p %Z}"
+
+
+def day_text(day: date) -> str:
+    """Return a day as e-mails show it: ``Monday, June 15, 2026``."""
+    return f"{day:%A, %B %-d, %Y}"
+
+
+# How people read lengths of time and numbers.
+
+
+def age(since: datetime | None, now: datetime) -> str:
+    """Return how long ago a moment was, such as ``4 min``; a dash for None."""
+    return "–" if since is None else span(now - since)
+
+
+def span(length: timedelta) -> str:
+    """Return a length of time: ``40 s``, ``4 min``, ``3 h 20 min``, ``12 days``. A negative one begins with ``in``."""
+    seconds = int(length.total_seconds())
+    if seconds < 0:
+        return f"in {span(-length)}"
+    if seconds < 60:
+        return f"{seconds} s"
+    if seconds < 3600:
+        return f"{seconds // 60} min"
+    if seconds < 86_400:
+        hours, minutes = divmod(seconds // 60, 60)
+        return f"{hours} h {minutes} min" if minutes else f"{hours} h"
+    return counted(seconds // 86_400, "day")
+
+
+def counted(number: int, thing: str, things: str = "") -> str:
+    """Return a number with its noun: ``1 attempt``, ``2 attempts``."""
+    return f"{number:,} {thing if number == 1 else things or f'{thing}s'}"
+
+
+def earliest_days(days: Iterable[tuple[K, str]]) -> dict[K, str]:
+    """Return the first day of each key."""
+    first: dict[K, str] = {}
+    for key, day in days:
+        if day < first.setdefault(key, day):
+            first[key] = day
+    return first

@@ -1,0 +1,56 @@
+"""Open the misconduct cases that the system itself reports, and announce new cases (rules 24, 25)."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Final
+
+from handlers.context import Context
+from handlers.program.dates import moment_text
+from handlers.rights.administrators import administrators_to_tell
+from messages.conduct import What
+from store.help_desk import conduct
+from store.help_desk.conduct import Case, Report
+
+_NAMES: Final[dict[What, str]] = {
+    "unauthorised_use": "Unauthorized use",
+    "suspected_misuse": "Suspected misuse",
+    "policy_violation": "Policy violation",
+}
+
+
+async def raise_case(
+    context: Context, what: What, *, ground: str, about: str, text: str, account_id: str | None = None
+) -> bool:
+    """Open a case that the system itself reports. Return False if there is one with the same ground, subject and day.
+
+    So many events of one kind cause only one case a day. ``ground`` is one word for the event, such as ``query_without_case``.
+    ``about`` is the id of the subject. ``text`` must contain only ids.
+
+    A handler that calls this must not refuse the message afterwards, unless the refusal is kept (rules 24, 25).
+    """
+    occasion = f"{ground}:{about}:{context.today.isoformat()}"
+    case_id = f"raised-{sha256(occasion.encode()).hexdigest()[:24]}"
+    report = Report(case_id, what, text, account_id, occasion=occasion)
+    case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq or 0)
+    if case is not None:
+        await announce_case(context, case)
+    return case is not None
+
+
+async def announce_case(context: Context, case: Case) -> None:
+    """E-mail the administrators about a new case, and publish it. The e-mail does not contain the report (rule 27)."""
+    facts = {
+        "reference": case.reference,
+        "reported_at_text": moment_text(case.reported_at, context.policy),
+        "kind": _NAMES[case.what],
+    }
+    for administrator in await administrators_to_tell(context):
+        context.notify("conduct.reported", administrator, facts, occasion=case.reference)
+    publish_step(context, "reported", case)
+
+
+def publish_step(context: Context, act: str, case: Case) -> None:
+    """Publish a step of a case."""
+    facts = {"case_id": case.case_id, "reference": case.reference, "what": case.what, "state": case.state}
+    context.publish(f"conduct.{act}", facts)

@@ -1,0 +1,104 @@
+"""Read values as people and spreadsheets write them: DEA number, NPI, NCPDP number, phone, ZIP code and date.
+
+Each ``read_…`` returns the one form that is stored. Its ``ValueError`` ends a sentence that begins with the field's name, shows
+an example, and never repeats the value. Each ``plain_…`` returns what it cannot read as it is, for a later check to judge.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from datetime import date
+from typing import Final
+
+from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
+
+PHONE_PATTERN: Final = r"^[0-9 ()+.\-]+( ?(x|ext\.?) ?[0-9]+)?$"
+PHONE_ADVICE: Final = "must be a phone number like 860-555-0123 or 860-555-0123 ext. 12"
+_PHONE_DIGITS_MIN: Final = 7
+
+_SEPARATORS: Final = re.compile(r"[\W_]+")
+_DASHES: Final = str.maketrans("\u2010\u2011\u2012\u2013\u2014\u2212\u00a0", "------ ")  # word processors put them in
+_WITH_SUFFIX: Final = re.compile(r"([A-Z][A-Z9][ -]?[0-9]{7})[ -]+([A-Z0-9]+)")
+_PHONE: Final = re.compile(PHONE_PATTERN)
+_EXTENSION: Final = re.compile(r"(?:extension|ext|x|#)[.:]? {0,3}([0-9]+)\Z", re.IGNORECASE)
+_ZIP: Final = re.compile(r"([0-9]{5})(?:[ -]{0,3}([0-9]{4})|-)?")
+_YEAR_FIRST: Final = re.compile(r"(?P<year>[0-9]{4})([-/])(?P<month>[0-9]{1,2})\2(?P<day>[0-9]{1,2})")
+_MONTH_FIRST: Final = re.compile(r"(?P<month>[0-9]{1,2})([-/])(?P<day>[0-9]{1,2})\2(?P<year>[0-9]{4})")
+_AS_IN_ASAP: Final = re.compile(r"(?P<year>(?:18|19|20|99)[0-9]{2})(?P<month>[0-9]{2})(?P<day>[0-9]{2})")
+
+
+def plain_number(text: str) -> str:
+    """Return the form in which two numbers are compared: capitals, without spaces, dots and dashes."""
+    return _SEPARATORS.sub("", text).upper()
+
+
+def split_dea(text: str) -> tuple[str, str]:
+    """Return a DEA number and the suffix after it, which is empty for most: ``as1234563-012`` has the suffix ``012``."""
+    parts = _WITH_SUFFIX.fullmatch(text.translate(_DASHES).strip().upper())
+    return (plain_number(parts[1]), parts[2]) if parts else (plain_number(text), "")
+
+
+def read_dea(text: str) -> str:
+    """Return the DEA number of a pharmacy or an institution, which has no suffix."""
+    if not dea_is_valid(number := plain_number(text)):
+        raise ValueError("is not a valid DEA number. Check its two letters and seven digits, like AB1234563")
+    return number
+
+
+def read_prescriber_dea(text: str) -> str:
+    """Return a DEA number, with its suffix if it has one: ``AS1234563-012`` (21 CFR 1301.22(c))."""
+    number, suffix = split_dea(text)
+    return f"{read_dea(number)}-{suffix}" if suffix else read_dea(number)
+
+
+def read_npi(text: str) -> str:
+    """Return an NPI."""
+    if not npi_is_valid(number := plain_number(text)):
+        raise ValueError("is not a valid NPI. Check its ten digits, like 1234567893")
+    return number
+
+
+def read_ncpdp(text: str) -> str:
+    """Return an NCPDP provider id."""
+    if not ncpdp_is_valid(number := plain_number(text)):
+        raise ValueError("is not a valid NCPDP number. Check its seven digits, like 1234563")
+    return number
+
+
+def plain_registrant(text: str) -> str:
+    """Return the number of a prescriber or a pharmacy, of whichever kind it is."""
+    for read in (read_prescriber_dea, read_npi, read_ncpdp):
+        with suppress(ValueError):
+            return read(text)
+    return text.strip()
+
+
+def plain_phone(text: str) -> str:
+    """Return a phone number as it was written, but with ordinary dashes and one way to write an extension."""
+    number = text.translate(_DASHES).strip().replace("/", "-")
+    if not _PHONE.fullmatch(number) and (extension := _EXTENSION.search(number)):
+        number = f"{number[: extension.start()].rstrip(' ,;')} ext. {extension[1]}"
+    return number if _PHONE.fullmatch(number) else text
+
+
+def read_phone_with_remark(text: str) -> str:
+    """Return a phone number that may have words with it, as registration forms allow: ``860-555-0123 (cell)``."""
+    if sum(map(str.isdecimal, text)) < _PHONE_DIGITS_MIN:
+        raise ValueError(PHONE_ADVICE)
+    return plain_phone(text)
+
+
+def plain_zip(text: str) -> str:
+    """Return a ZIP code as five or nine digits, as ASAP writes it. A foreign postal code stays as it is."""
+    parts = _ZIP.fullmatch(text.translate(_DASHES).strip())
+    return parts[1] + (parts[2] or "") if parts else text
+
+
+def read_date(text: str) -> date:
+    """Return the date of 1980-01-31, 1/31/1980 or 19800131. A year of two digits could mean two people, so it is refused."""
+    text = text.strip()
+    if parts := _YEAR_FIRST.fullmatch(text) or _MONTH_FIRST.fullmatch(text) or _AS_IN_ASAP.fullmatch(text):
+        with suppress(ValueError):
+            return date(int(parts["year"]), int(parts["month"]), int(parts["day"]))
+    raise ValueError("must be a date like 1980-01-31 or 1/31/1980")

@@ -1,0 +1,1 @@
+"""SQLite and PostgreSQL behind the contract, and what a database must offer."""

@@ -1,0 +1,408 @@
+"""The engine for large sites: PostgreSQL, with the driver asyncpg.
+
+Several workers write at the same time. Keys are unique in the database, and a transaction that loses a race runs again. Many rows
+are inserted with COPY. A statement with ON CONFLICT needs a staging table for that, and so the right TEMPORARY.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from traceback import walk_tb
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+from urllib.parse import parse_qs, urlsplit, urlunsplit
+
+import asyncpg
+
+from messages.errors import Misconfigured, StoreAway, StoreTooSlow, StoreUnusable
+from store.contract import Conflict, Row, Transaction, Value
+from store.engines.age import refuse_newer_store
+from store.engines.requirements import (
+    JOURNAL_RIGHTS,
+    check_postgres,
+    driver_address,
+    refuse_rejected_settings,
+    refuse_unwritable,
+)
+from store.statements import INSERT, migrations, script_parts, statements
+
+if TYPE_CHECKING:
+    from store.statements import Statement
+
+
+T = TypeVar("T")
+_STAGING_ROWS_MIN = 50  # For fewer rows, single INSERT statements are faster than COPY.
+_MIGRATION_LOCK = 0x706D70  # The letters "pmp". No other program should use this lock.
+_COMMAND_SECONDS = 70  # Longer than the server's own limit, so that we get its reason.
+_COMMIT_SECONDS = 60
+"""A commit may wait for a standby. After this time we end the connection. Otherwise asyncpg would cancel the commit. Then the
+primary would show a change that the standby lacks, and a failover would lose it."""
+_MIGRATION_SECONDS = 6 * 3600  # Enough to create an index on a table of a whole state.
+_HOST_SECONDS = 10  # For each of several hosts. A machine without power never answers.
+_SILENT_SECONDS = 20  # Then a server that acknowledges nothing is lost, and the next host gets its chance.
+_SESSION_LIMITS = {
+    "idle_in_transaction_session_timeout": "60s",  # Our transactions need seconds. A longer pause means that a machine hangs.
+    "lock_timeout": "30s",  # Short, so that the operator soon learns which session has the lock.
+    "statement_timeout": "60s",
+    # With these, the server notices within 30 s that a client is gone. By default it takes two hours.
+    "tcp_keepalives_idle": "15",
+    "tcp_keepalives_interval": "5",
+    "tcp_keepalives_count": "3",
+    "tcp_user_timeout": "30s",
+}
+"""Time limits of our sessions, so that a lost machine frees its locks. PMP_STORE can change them: ?lock_timeout=5s."""
+
+_LOCKS_END_FIRST = """
+    SELECT set_config('lock_timeout', (most / 2)::text, false)
+    FROM (SELECT least(nullif(setting::int, 0), $1) AS most FROM pg_settings WHERE name = 'statement_timeout') AS statement
+    WHERE (SELECT setting::int FROM pg_settings WHERE name = 'lock_timeout') NOT BETWEEN 1 AND most - 1
+"""
+
+_LONGEST_WRITER = """
+    SELECT host(client_addr) AS machine, application_name, pid, state,
+           extract(epoch FROM clock_timestamp() - xact_start)::int AS seconds
+    FROM pg_stat_activity
+    WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_xid IS NOT NULL
+    ORDER BY xact_start LIMIT 1
+"""
+
+_REFUSED = (
+    asyncpg.InvalidAuthorizationSpecificationError,  # also a wrong password
+    asyncpg.InvalidCatalogNameError,  # no such database
+    asyncpg.InsufficientPrivilegeError,
+)
+"""The server refuses the login. At the start the settings are wrong. Later we wait, because the server may be in maintenance."""
+
+_AWAY = (
+    *_REFUSED,
+    OSError,
+    TimeoutError,
+    asyncpg.InterfaceError,
+    asyncpg.PostgresConnectionError,
+    asyncpg.InsufficientResourcesError,  # The disk is full, or there are too many connections.
+    asyncpg.OperatorInterventionError,  # The server starts or stops, or it cancelled the statement.
+    asyncpg.TransactionRollbackError,  # A deadlock. A new attempt usually succeeds.
+    asyncpg.ReadOnlySQLTransactionError,  # A standby took over and accepts no writes yet.
+    asyncpg.LockNotAvailableError,
+    asyncpg.IdleInTransactionSessionTimeoutError,
+    asyncpg.PostgresSystemError,  # A disk error.
+    asyncpg.InternalClientError,  # The server ended the session, or no host accepts writes because of a failover.
+)
+
+_LOGIN_REFUSED = "refuses the login in PMP_STORE: check user, password, database and its rights"
+_TOO_SLOW = "ended a statement because it took too long"
+_ALLOW_UNVERIFIED = "PMP_UNVERIFIED_HOSTS allows a host without verified TLS."
+_REASONS = (
+    (_REFUSED, _LOGIN_REFUSED),
+    (asyncpg.TooManyConnectionsError, "has no free connection"),
+    (
+        (asyncpg.AdminShutdownError, asyncpg.CrashShutdownError, asyncpg.CannotConnectNowError),
+        "is shutting down or starting",
+    ),
+    (
+        (asyncpg.ReadOnlySQLTransactionError, asyncpg.TargetServerAttributeNotMatched),
+        "accepts no writes: it is a standby, or a failover is under way",
+    ),
+    (asyncpg.DiskFullError, "has no space left on its disk"),
+    (asyncpg.LockNotAvailableError, "works, but another session has locked rows that we need"),
+    (asyncpg.QueryCanceledError, _TOO_SLOW),
+    (asyncpg.IdleInTransactionSessionTimeoutError, "ended our transaction because it was idle for too long"),
+    (ssl.SSLError, "does not agree on TLS, or its certificate is not trusted"),
+    ((OSError, TimeoutError, asyncpg.PostgresConnectionError), "cannot be reached, or does not answer in time"),
+)
+
+
+class PostgresTransaction(Transaction):
+    """An open transaction on a connection of the pool."""
+
+    engine = "postgres"
+
+    def __init__(self, connection: asyncpg.Connection[Any], *, may_stage: bool = True) -> None:
+        self._connection = connection
+        self._may_stage = may_stage
+        self._statements = statements("postgres")
+        self._staging_tables: set[str] = set()
+        self.writes = 0
+
+    async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
+        """Implement ``Transaction.rows``."""
+        found = self._statements[statement]
+        rows = await self._connection.fetch(found.sql, *found.ordered(values))
+        self.writes += bool(rows) and not found.is_query
+        return cast("Sequence[Row]", rows)
+
+    async def run(self, statement: str, **values: Value) -> int:
+        """Implement ``Transaction.run``."""
+        found = self._statements[statement]
+        changed = _changed_rows(await self._connection.execute(found.sql, *found.ordered(values)))
+        self.writes += changed > 0
+        return changed
+
+    async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
+        """Implement ``Transaction.insert_all``."""
+        found = self._statements[statement]
+        if found.table is None or len(rows) < _STAGING_ROWS_MIN or not (self._may_stage or INSERT.fullmatch(found.sql)):
+            inserted = 0
+            for row in rows:
+                inserted += _changed_rows(await self._connection.execute(found.sql, *row))
+        elif INSERT.fullmatch(found.sql):
+            await self._connection.copy_records_to_table(found.table, records=rows, columns=list(found.columns))
+            inserted = len(rows)
+        else:
+            inserted = await self._insert_through_staging(found, found.table, rows)
+        self.writes += inserted > 0
+        return inserted
+
+    async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
+        """Implement ``EngineTransaction.execute``."""
+        try:
+            await self._connection.executemany(sql, rows)
+        except asyncpg.InsufficientPrivilegeError:
+            raise StoreUnusable(JOURNAL_RIGHTS) from None
+
+    async def _insert_through_staging(self, found: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
+        staging = f"staging_{table}"
+        await self._connection.execute(
+            f"TRUNCATE {staging}"
+            if staging in self._staging_tables
+            else f"CREATE TEMPORARY TABLE {staging} ON COMMIT DROP AS "  # noqa: S608 - names of our own SQL files
+            f"SELECT {', '.join(found.columns)} FROM {table} WITH NO DATA"
+        )
+        self._staging_tables.add(staging)
+        await self._connection.copy_records_to_table(staging, records=rows, columns=list(found.columns))
+        return _changed_rows(await self._connection.execute(found.from_staging(staging)))
+
+
+def _changed_rows(status: str) -> int:
+    """Return the number of rows from a status such as ``INSERT 0 5``."""
+    last = status.rpartition(" ")[2]
+    return int(last) if last.isdigit() else 0
+
+
+class PostgresStore:
+    """A store in a PostgreSQL database. Create it with ``open_postgres``."""
+
+    def __init__(self, pool: asyncpg.Pool[Any], server: str, *, may_stage: bool = True) -> None:
+        self._pool, self._server, self._may_stage = pool, server, may_stage
+        self._reads: set[asyncio.Task[Any]] = set()
+        """The event loop alone would not keep a read whose caller has left."""
+
+    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        """Implement ``Store.write``."""
+        return await _run_to_end(self._in_transaction(unit, readonly=False), self._server)
+
+    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        """Implement ``Store.read``. A cancelled caller leaves at once, although the rollback needs an answer of the server."""
+        task = asyncio.create_task(_with_our_errors(self._in_transaction(unit, readonly=True), self._server))
+        self._reads.add(task)
+        task.add_done_callback(self._reads.discard)
+        try:
+            return await asyncio.shield(task)
+        finally:
+            task.cancel()
+
+    async def _in_transaction(self, unit: Callable[[Transaction], Awaitable[T]], *, readonly: bool) -> T:
+        isolation = "repeatable_read" if readonly else "read_committed"
+        async with self._pool.acquire() as connection:
+            commit_limit = None
+            try:
+                async with connection.transaction(isolation=isolation, readonly=readonly):
+                    tx = PostgresTransaction(cast("asyncpg.Connection[Any]", connection), may_stage=self._may_stage)
+                    result = await self._in_time(unit(tx))
+                    commit_limit = asyncio.get_running_loop().call_later(_COMMIT_SECONDS, connection.terminate)
+            except asyncpg.LockNotAvailableError:
+                writer = await connection.fetchrow(_LONGEST_WRITER)
+                raise StoreAway(f"{self._server} works, but {_describe_lock(writer)}") from None
+            except asyncpg.PostgresConnectionError:
+                await self._pool.expire_connections()  # The others lead to the same lost server.
+                raise
+            else:
+                return result
+            finally:
+                if commit_limit is not None:
+                    commit_limit.cancel()
+
+    async def _in_time(self, work: Awaitable[T]) -> T:
+        """Name a time-out of a statement. If the server is away, the rollback fails next, and its error replaces this one."""
+        try:
+            return await work
+        except (asyncpg.QueryCanceledError, TimeoutError) as error:
+            if not _is_from_driver(error):
+                raise
+            raise StoreTooSlow(f"{self._server} {_TOO_SLOW} ({type(error).__name__}).") from None
+
+    async def migrate(self) -> Sequence[str]:
+        """Implement ``Store.migrate``."""
+        return await _run_to_end(self._migrate(), self._server)
+
+    async def _migrate(self) -> Sequence[str]:
+        try:
+            async with self._pool.acquire() as connection, connection.transaction():
+                await connection.execute("SELECT pg_advisory_xact_lock($1)", _MIGRATION_LOCK)
+                await refuse_unwritable(cast("asyncpg.Connection[Any]", connection), self._server)
+                await refuse_newer_store(PostgresTransaction(cast("asyncpg.Connection[Any]", connection)))
+                await connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
+                await connection.execute("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout TO DEFAULT")
+                known = {row["name"] for row in await connection.fetch("SELECT name FROM migrations")}
+                applied = [(name, script) for name, script in migrations("postgres") if name not in known]
+                for name, script in applied:
+                    for part in script_parts(script):
+                        await connection.execute(part, timeout=_MIGRATION_SECONDS)
+                    await connection.execute("INSERT INTO migrations (name) VALUES ($1)", name)
+        except (asyncpg.InsufficientPrivilegeError, asyncpg.InvalidSchemaNameError):
+            raise Misconfigured(
+                "The PostgreSQL user in PMP_STORE has no right to create tables, or to change them as their owner."
+            ) from None
+        return [name for name, _ in applied]
+
+    async def close(self) -> None:
+        """Implement ``Store.close``."""
+        with suppress(*_AWAY):
+            await asyncio.wait_for(self._pool.close(), timeout=10)
+
+
+async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext | None = None) -> PostgresStore:
+    """Connect to an existing database. ``migrate`` then creates the tables. ``tls`` verifies the server (rule 63)."""
+    try:
+        server = _server_name(url)
+        address = driver_address(url)
+        options = {
+            "ssl": tls,
+            "command_timeout": _COMMAND_SECONDS,
+            "server_settings": _session_settings(url),
+            **address.options,
+        }
+        may_stage = await _check_server(address.url, options, server)
+        pool = await asyncpg.create_pool(
+            address.url,
+            connect=_connect,
+            init=_let_locks_end_first,
+            reset=_keep_session,
+            min_size=1,
+            max_size=connections,
+            **options,
+        )
+    except _REFUSED as error:
+        raise Misconfigured(f"PostgreSQL {_LOGIN_REFUSED} ({type(error).__name__}).") from None
+    except ConnectionError as error:
+        if "rejected SSL" in str(error):
+            raise Misconfigured(f"{server} offers no TLS (rule 63). {_ALLOW_UNVERIFIED}") from None
+        raise _store_away(error, server) from error
+    except ssl.SSLCertVerificationError:  # before ValueError, because it is a subclass
+        raise Misconfigured(f"This machine does not trust the certificate of {server}. {_ALLOW_UNVERIFIED}") from None
+    except ValueError:  # asyncpg raises this for an invalid address
+        raise Misconfigured("PMP_STORE is not a valid address of a PostgreSQL database.") from None
+    except _AWAY as error:
+        raise _store_away(error, server) from error
+    return PostgresStore(pool, server, may_stage=may_stage)
+
+
+async def _check_server(url: str, options: Mapping[str, Any], server: str) -> bool:
+    """Run ``check_postgres`` without named statements. Behind a pooler, those of an earlier start would be in the way."""
+    try:
+        connection = await _connect(url, statement_cache_size=0, **options)
+    except asyncpg.PostgresError as error:
+        refuse_rejected_settings(error, server)
+        raise
+    try:
+        return await check_postgres(connection, server)
+    finally:
+        await connection.close(timeout=_HOST_SECONDS)
+
+
+async def _let_locks_end_first(connection: asyncpg.Connection[Any]) -> None:
+    """Wait less long for a lock than for a statement. Otherwise the lock of another session would look like slow work."""
+    await connection.execute(_LOCKS_END_FIRST, _COMMAND_SECONDS * 1000)
+
+
+async def _keep_session(_: asyncpg.Connection[Any]) -> None:
+    """Do nothing. Our transactions leave no state in the session, so asyncpg's reset would only cost a round trip."""
+
+
+async def _connect(url: str, **options: Any) -> asyncpg.Connection[Any]:
+    """Connect to the first host that fits. asyncpg alone would spend all its time on a silent host, and never ask the next."""
+    parts = urlsplit(url)
+    login, at, hosts = parts.netloc.rpartition("@")
+    if "," not in hosts:
+        return _noticing_loss(await asyncpg.connect(url, **options))
+    error: Exception | None = None
+    for host in hosts.split(","):
+        try:
+            one = urlunsplit(parts._replace(netloc=f"{login}{at}{host}"))
+            return _noticing_loss(await asyncpg.connect(one, **{"timeout": _HOST_SECONDS} | options))
+        except _AWAY as found:
+            error = found
+    assert error is not None
+    raise error
+
+
+def _noticing_loss(connection: asyncpg.Connection[Any]) -> asyncpg.Connection[Any]:
+    """Let the system end this connection when its server is silent. Otherwise a statement waits for its whole time limit."""
+    # asyncpg has no public way to its socket, so pyproject.toml allows only the versions that we have tried.
+    line = connection._transport.get_extra_info("socket")
+    if line.family != socket.AF_UNIX:
+        line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _SILENT_SECONDS // 2)
+        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _SILENT_SECONDS // 4)
+        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _SILENT_SECONDS * 1000)
+    return connection
+
+
+def _session_settings(url: str) -> dict[str, str]:
+    """Return our settings, except for those that the address sets itself."""
+    given = parse_qs(urlsplit(url).query)
+    # Many index searches look expensive to the server. With jit it would compile them, which takes longer than they do.
+    ours = {"application_name": f"pmp on {socket.gethostname()}", "jit": "off"} | _SESSION_LIMITS
+    return {name: value for name, value in ours.items() if name not in given} | {"synchronous_commit": "on"}
+
+
+def _describe_lock(writer: Mapping[str, Any] | None) -> str:
+    """Name the session with the oldest open change. It is most likely the one with the lock that we need."""
+    text = "another session has locked rows that we need."
+    if writer is None:  # it has just ended, or belongs to another user
+        return f"{text} See pg_stat_activity."
+    where = f"{writer['machine'] or 'the same machine'}, {writer['application_name']}, process {writer['pid']}"
+    return f"{text} The oldest open change is from {where}: {writer['state']}, open for {writer['seconds']} s."
+
+
+async def _run_to_end(work: Awaitable[T], server: str) -> T:
+    """Run the work to its end, even if the caller is cancelled. Replace the driver's errors by ours."""
+    task = asyncio.ensure_future(_with_our_errors(work, server))
+    try:
+        return await asyncio.shield(task)
+    except asyncio.CancelledError:
+        with suppress(Exception):
+            await task
+        raise
+
+
+async def _with_our_errors(work: Awaitable[T], server: str) -> T:
+    try:
+        return await work
+    except asyncpg.IntegrityConstraintViolationError as error:
+        # The text of the driver's error contains values.
+        raise Conflict(f"PostgreSQL refused a key: {error.constraint_name}.") from None
+    except _AWAY as error:
+        if isinstance(error, OSError) and not _is_from_driver(error):
+            raise
+        raise _store_away(error, server) from None
+
+
+def _is_from_driver(error: Exception) -> bool:
+    """Tell whether the error came through asyncpg. A handler can raise an OSError or a TimeoutError, too."""
+    return any(frame.f_globals.get("__package__") == "asyncpg" for frame, _ in walk_tb(error.__traceback__))
+
+
+def _store_away(error: Exception, server: str) -> StoreAway:
+    reasons = (reason for kinds, reason in _REASONS if isinstance(error, kinds))
+    return StoreAway(f"{server} {next(reasons, 'cannot work now')} ({type(error).__name__}).")
+
+
+def _server_name(url: str) -> str:
+    """Return ``PostgreSQL at db:5432``. Leave the server out if a part of the password could be mistaken for it."""
+    authority = urlsplit(url).netloc
+    at = authority.rpartition("@")[2]
+    return f"PostgreSQL at {at}" if at and authority.count("@") == url.count("@") else "PostgreSQL"

@@ -1,0 +1,326 @@
+"""The engine for small sites: one SQLite file, one thread that writes, one that reads, and one for the long reads of jobs.
+
+A transaction awaits nothing but the store, and the store's methods never pause here. So the writer thread can run the whole
+transaction in one piece. This needs one change of threads for each transaction instead of one for each statement. A cancelled
+task can never leave a transaction open.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sqlite3
+import threading
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
+from contextlib import AsyncExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import TypeVar, cast
+
+import aiosqlite
+
+from messages.errors import Misconfigured, PmpError, StoreAway, StoreUnusable
+from store.contract import Conflict, Row, Transaction, Value
+from store.engines.age import refuse_newer_store
+from store.engines.long_reads import is_long_reader
+from store.engines.requirements import refuse_old_sqlite
+from store.statements import migrations, script_parts, statements
+
+T = TypeVar("T")
+WRITER_THREAD = "sqlite-writer"
+_BUSY_SECONDS = 5.0  # After this wait for the lock of another process, the caller gets StoreAway.
+_RETRY_SECONDS = 0.001  # A transaction holds the lock for a few milliseconds.
+_HELD_SECONDS_MAX, _FREE_SECONDS = 0.05, 3 * _RETRY_SECONDS
+"""SQLite has no queue for its lock. A writer that has had it for so long leaves it free, so that other processes get it."""
+_DAMAGED = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT})
+_AWAY = frozenset(
+    {
+        sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED, sqlite3.SQLITE_PROTOCOL,
+        sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM,
+        sqlite3.SQLITE_NOMEM, sqlite3.SQLITE_INTERRUPT, sqlite3.SQLITE_SCHEMA,
+    }
+)  # fmt: skip
+"""Errors that end by themselves or when a person acts. Any other error is a bug."""
+_CLOSED = frozenset({"Connection closed", "no active connection", "Cannot operate on a closed database."})
+"""The texts for a closed connection. aiosqlite and sqlite3 have no error code for it."""
+_CACHE_KIB = 8 * 1024  # A larger cache is not faster, because the kernel caches the file, too.
+_WAL_PAGES_BEFORE_CHECKPOINT = 4000  # 16 MiB. More pages make the file large, fewer pages slow down the writer.
+
+
+class SqliteTransaction(Transaction):
+    """An open transaction. It runs in the thread of its connection."""
+
+    engine = "sqlite"
+
+    def __init__(self, connection: sqlite3.Connection) -> None:
+        self._connection = connection
+        self._statements = statements("sqlite")
+        self.writes = 0
+
+    async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
+        """Implement ``Transaction.rows``."""
+        found = self._statements[statement]
+        before = self._connection.total_changes
+        rows = self._connection.execute(found.sql, found.ordered(values)).fetchall()
+        self.writes += self._connection.total_changes != before
+        return cast("Sequence[Row]", rows)
+
+    async def run(self, statement: str, **values: Value) -> int:
+        """Implement ``Transaction.run``."""
+        found = self._statements[statement]
+        changed = self._connection.execute(found.sql, found.ordered(values)).rowcount
+        self.writes += changed > 0
+        return max(changed, 0)
+
+    async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
+        """Implement ``Transaction.insert_all``."""
+        if not rows:
+            return 0
+        inserted = self._connection.executemany(self._statements[statement].sql, rows).rowcount
+        self.writes += inserted > 0
+        return inserted
+
+    async def execute(self, sql: str, rows: Sequence[Sequence[Value]] = ((),)) -> None:
+        """Implement ``EngineTransaction.execute``."""
+        for row in rows:
+            self._connection.execute(sql, row)
+
+
+def _run_unit(unit: Callable[[Transaction], Awaitable[T]], connection: sqlite3.Connection) -> T:
+    """Run the unit to its end without an event loop. This works because the methods of the transaction never pause."""
+    coroutine = cast("Coroutine[None, None, T]", unit(SqliteTransaction(connection)))
+    try:
+        coroutine.send(None)
+    except StopIteration as done:
+        return cast("T", done.value)
+    coroutine.close()
+    raise RuntimeError("A transaction awaited something other than the store.")
+
+
+class SqliteStore:
+    """A store in one file. Create it with ``open_sqlite``."""
+
+    def __init__(
+        self,
+        writer: aiosqlite.Connection,
+        reader: aiosqlite.Connection,
+        path: Path,
+        long_reader: aiosqlite.Connection | None = None,
+    ) -> None:
+        self._writer = writer
+        self._reader = reader
+        self._long_reader = long_reader or reader
+        self._held_since = self._freed_at = 0.0
+        self.path = path
+
+    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        """Implement ``Store.write``."""
+        return await _in_thread(self._writer, lambda connection: self._write(connection, unit))
+
+    def _write(self, connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        if self._freed_at - self._held_since > _HELD_SECONDS_MAX:
+            time.sleep(max(self._freed_at + _FREE_SECONDS - time.monotonic(), 0))
+        try:
+            with _transaction(connection):
+                if (now := time.monotonic()) >= self._freed_at + _FREE_SECONDS:
+                    self._held_since = now
+                return _run_unit(unit, connection)
+        finally:
+            self._freed_at = time.monotonic()
+
+    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        """Implement ``Store.read``."""
+        reader = self._long_reader if is_long_reader() else self._reader
+        return await _in_thread(reader, lambda connection: _read(connection, unit))
+
+    async def migrate(self) -> Sequence[str]:
+        """Implement ``Store.migrate``."""
+        return await _in_thread(self._writer, _migrate)
+
+    async def backup(self, file: Path) -> None:
+        """Copy the database to a new file. Writers do not wait.
+
+        Raises:
+            Misconfigured: the file exists, or it cannot be written.
+        """
+        try:
+            await _in_thread(self._reader, lambda connection: _copy(connection, file))
+        except (OSError, StoreAway) as error:
+            raise Misconfigured(f"The backup could not be written: {error}") from error
+
+    async def close(self) -> None:
+        """Implement ``Store.close``."""
+        await self._long_reader.close()
+        await self._reader.close()
+        await self._writer.close()
+
+
+async def open_sqlite(path: Path) -> SqliteStore:
+    """Open the file, or create it."""
+    refuse_old_sqlite()
+    try:
+        with suppress(FileExistsError):
+            _make_private(path)
+        writer = await _connect(path)
+    except (OSError, sqlite3.Error) as error:
+        raise Misconfigured(f"The database file cannot be opened: {type(error).__name__}.") from error
+    async with AsyncExitStack() as on_failure:
+        on_failure.push_async_callback(writer.close)
+        await _in_thread(writer, _prepare_writer)
+        reader, long_reader = await _open_reader(path, on_failure), await _open_reader(path, on_failure)
+        on_failure.pop_all()
+    return SqliteStore(writer, reader, path, long_reader)
+
+
+async def _open_reader(path: Path, on_failure: AsyncExitStack) -> aiosqlite.Connection:
+    reader = await _connect(path)
+    on_failure.push_async_callback(reader.close)
+    await _in_thread(reader, _prepare_reader)
+    return reader
+
+
+def _make_private(path: Path) -> None:
+    """Create the file so that only its owner can read it, because it contains patient data.
+
+    SQLite gives its -wal and -shm files the same mode. An existing file is not opened, because closing it would drop the locks
+    that SQLite holds on it.
+
+    Raises:
+        FileExistsError: the file exists.
+    """
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
+
+
+async def _connect(path: Path) -> aiosqlite.Connection:
+    connection = aiosqlite.connect(path, isolation_level=None, timeout=_BUSY_SECONDS)
+    try:
+        return await connection
+    except BaseException:
+        # The thread of the connection still needs the event loop when it ends, and aiosqlite does not wait for it.
+        await asyncio.to_thread(connection._thread.join)
+        raise
+
+
+async def _in_thread(connection: aiosqlite.Connection, work: Callable[[sqlite3.Connection], T]) -> T:
+    """Run the work in the thread of the connection. It runs to its end, even if the caller is cancelled."""
+    # The public methods of aiosqlite change threads for each statement. Measured: this takes twice as long.
+    task = asyncio.ensure_future(connection._execute(lambda: work(connection._conn)))  # type: ignore[no-untyped-call]
+    try:
+        return cast("T", await asyncio.shield(task))
+    except asyncio.CancelledError:
+        # Wait for the end of the transaction, because the caller may close the connection next.
+        with suppress(Exception):
+            await task
+        raise
+    except sqlite3.IntegrityError as error:
+        raise Conflict(f"SQLite refused a key: {error.sqlite_errorname}.") from None
+    except (sqlite3.DatabaseError, ValueError) as error:
+        ours = _as_our_error(error)
+        if ours is None:
+            raise
+        raise ours from error
+
+
+def _as_our_error(error: sqlite3.DatabaseError | ValueError) -> PmpError | None:
+    """Return our error for an error of SQLite. Return None if it is a bug."""
+    if str(error) in _CLOSED:
+        return StoreAway("SQLite cannot work now: it is closed.")
+    name, kind = getattr(error, "sqlite_errorname", ""), getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) & 0xFF
+    if kind in _DAMAGED:
+        return StoreUnusable(f"The database file is damaged ({name}). Restore it from a backup (see PMP_STORE).")
+    if kind in _AWAY:
+        reason = " (another process has locked the file)" if kind == sqlite3.SQLITE_BUSY else ""
+        return StoreAway(f"SQLite cannot work now: {name}{reason}.")
+    return None
+
+
+def _prepare_writer(connection: sqlite3.Connection) -> None:
+    threading.current_thread().name = WRITER_THREAD
+    connection.row_factory = sqlite3.Row
+    connection.execute("PRAGMA busy_timeout=0")  # _execute_when_free waits instead
+    try:
+        _execute_when_free(connection, "PRAGMA journal_mode=WAL")
+    except sqlite3.DatabaseError as error:
+        if error.sqlite_errorcode == sqlite3.SQLITE_NOTADB:
+            raise StoreUnusable("The file in PMP_STORE is not an SQLite database.") from None
+        raise
+    connection.execute("PRAGMA synchronous=FULL")
+    connection.execute("PRAGMA foreign_keys=ON")
+    connection.execute(f"PRAGMA cache_size=-{_CACHE_KIB}")
+    connection.execute(f"PRAGMA wal_autocheckpoint={_WAL_PAGES_BEFORE_CHECKPOINT}")
+
+
+def _execute_when_free(connection: sqlite3.Connection, sql: str) -> None:
+    """Run a statement that needs the lock of the file. Wait if another process has it.
+
+    SQLite can wait itself, but it tries only every 0.1 s. Of two busy workers, one would then hardly get the lock. SQLite also
+    does not wait if two processes open the same new file.
+    """
+    until = time.monotonic() + _BUSY_SECONDS
+    while True:
+        try:
+            connection.execute(sql)
+        except sqlite3.OperationalError as error:
+            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY or time.monotonic() > until:
+                raise
+            time.sleep(_RETRY_SECONDS)
+        else:
+            return
+
+
+def _prepare_reader(connection: sqlite3.Connection) -> None:
+    connection.row_factory = sqlite3.Row
+    connection.execute("PRAGMA query_only=ON")
+
+
+def _copy(connection: sqlite3.Connection, file: Path) -> None:
+    """Write all rows of one moment into a new file. It gets its name when it is complete and safe on the disk."""
+    if file.exists():
+        raise FileExistsError("The file exists already.")
+    part = file.with_name(f"{file.name}.part")
+    part.unlink(missing_ok=True)
+    _make_private(part)
+    connection.execute("PRAGMA query_only=OFF")  # SQLite counts the copy as a change
+    try:
+        connection.execute("VACUUM INTO ?", (str(part),))
+        with part.open("rb") as written:
+            os.fsync(written.fileno())  # SQLite does not do this here
+        part.rename(file)
+    finally:
+        connection.execute("PRAGMA query_only=ON")
+        part.unlink(missing_ok=True)
+
+
+@contextmanager
+def _transaction(connection: sqlite3.Connection) -> Iterator[None]:
+    _execute_when_free(connection, "BEGIN IMMEDIATE")
+    try:
+        yield
+        connection.execute("COMMIT")
+    except BaseException:
+        if connection.in_transaction:
+            connection.execute("ROLLBACK")
+        raise
+
+
+def _read(connection: sqlite3.Connection, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    connection.execute("BEGIN")
+    try:
+        return _run_unit(unit, connection)
+    finally:
+        if connection.in_transaction:
+            connection.execute("ROLLBACK")
+
+
+def _migrate(connection: sqlite3.Connection) -> Sequence[str]:
+    with _transaction(connection):
+        _run_unit(refuse_newer_store, connection)
+        connection.execute("CREATE TABLE IF NOT EXISTS migrations (name TEXT PRIMARY KEY)")
+        known = {row["name"] for row in connection.execute("SELECT name FROM migrations")}
+        applied = [(name, script) for name, script in migrations("sqlite") if name not in known]
+        for name, script in applied:
+            for part in script_parts(script):
+                connection.execute(part)
+            connection.execute("INSERT INTO migrations (name) VALUES (?)", (name,))
+    return [name for name, _ in applied]

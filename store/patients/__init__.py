@@ -1,0 +1,1 @@
+"""The tables of patient matching, of administrators' decisions, and of alerts about patients."""

@@ -1,0 +1,30 @@
+"""The text of a record as it was sent tells the same, whichever way it came (rule 50)."""
+
+from __future__ import annotations
+
+import json
+
+from handlers.patients.originals import read_original
+from tests.helpers.records import record
+
+PAT = "PAT*******DSP*ROBIN****1 DSP*APT 2*HARTFORD*CT*06103**19800101*F"
+
+
+def test_a_record_of_a_file_is_read() -> None:
+    """Any separator and terminator will do, and no field is taken for a segment."""
+    dsp = "DSP*00*701*20260601*2*20260601*0*01*00093005801*60*30*01*05*00***04*20260602"
+    text = f"{PAT}~{dsp}~PRE**AS1234563***SAMPLE*ADA**8605550101"
+    for separator, terminator in (("*", "~"), ("|", "\n"), ("^", "\\")):
+        found = read_original(text.replace("*", separator).replace("~", terminator))
+        assert [found(field) for field in ("PAT14", "DSP04", "DSP17", "PRE08", "PRE11")] == [
+            "HARTFORD", "2", "20260602", "8605550101", "",
+        ]  # fmt: skip
+
+
+def test_a_record_in_json_is_read() -> None:
+    """Its fields have the same names."""
+    prescriber = {"dea": "AS1234563", "last_name": "SAMPLE", "first_name": "ADA", "details": {"city": "HARTFORD"}}
+    found = read_original(json.dumps(record(refills_authorized=2, sold_on="2026-06-02", prescriber=prescriber)))
+    assert [found(field) for field in ("PAT14", "DSP04", "DSP17", "PRE08", "PRE13")] == [
+        "HARTFORD", "2", "2026-06-02", "", "HARTFORD",
+    ]  # fmt: skip

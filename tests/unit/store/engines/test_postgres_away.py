@@ -1,0 +1,31 @@
+"""The error about an unreachable PostgreSQL names the server, but not the password."""
+
+from __future__ import annotations
+
+import pytest
+
+from messages.errors import StoreAway
+from store.engines.postgres import _server_name, open_postgres
+
+
+async def test_the_error_names_the_server() -> None:
+    """It has host and port, so an operator can find a wrong setting."""
+    with pytest.raises(StoreAway, match=r"^PostgreSQL at 127\.0\.0\.1:1 cannot be reached") as caught:
+        await open_postgres("postgresql://pmp:hidden@127.0.0.1:1/pmp")
+    assert "hidden" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("url", "name"),
+    [
+        ("postgresql://pmp:hid@den@db.example:5432/pmp", "PostgreSQL at db.example:5432"),
+        ("postgresql://db1,db2:5433/pmp?password=hidden", "PostgreSQL at db1,db2:5433"),
+        ("postgresql:///pmp?host=/run/postgresql&password=hidden", "PostgreSQL"),
+        ("postgresql://pmp:1/hidden@db.example/pmp", "PostgreSQL"),
+        ("postgresql://pmp:1#hidden@db.example/pmp", "PostgreSQL"),
+        ("postgresql://pmp@x:1/hidden@db.example/pmp", "PostgreSQL"),
+    ],
+)
+def test_the_server_name_contains_no_part_of_the_login(url: str, name: str) -> None:
+    """The password may contain any characters."""
+    assert _server_name(url) == name

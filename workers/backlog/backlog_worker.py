@@ -1,0 +1,43 @@
+"""Process the backlog of one queue until the process stops."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from workers.backlog.turns import Turns
+from workers.consuming.queue_consumer import Consumer
+from workers.runtime.service_loop import Failures, WakeSignal, run_together, run_until_stopped
+
+
+class BacklogWorker(Consumer):
+    """Takes the turns of a queue that another process consumes. Pausing or stopping it takes effect after the turns at hand."""
+
+    def __init__(self, turns: Turns, failures: Failures) -> None:
+        super().__init__(turns.queue)
+        self._turns, self._failures, self.has_work = turns, failures, WakeSignal()
+        turns.wake, turns.halted = self.has_work.send, self._halted
+        self.consuming.set()
+
+    async def run(self) -> None:
+        """Implement ``Consumer.run``."""
+        await take_turns(self._turns, self._turns.run_once, self.has_work, self._stopping, self._failures)
+
+
+async def take_turns(
+    turns: Turns,
+    next_turn: Callable[[], Awaitable[int]],
+    has_work: WakeSignal,
+    stopping: asyncio.Event,
+    failures: Failures,
+) -> None:
+    """Take turns until the process stops, and let small ones pass a large one.
+
+    Raises:
+        StoreUnusable: the database is damaged.
+    """
+    serve = partial(run_until_stopped, stopping=stopping, failures=failures, wake_signal=has_work)
+    await run_together(
+        serve(f"backlog of {turns.queue}", next_turn), serve(f"small turns of {turns.queue}", turns.pass_once)
+    )

@@ -1,0 +1,1 @@
+"""What operators do with messages and keys. The console and the command line share it."""

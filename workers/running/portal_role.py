@@ -1,0 +1,102 @@
+"""Run the portal from the settings of a site. The portal itself sees only its own few."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+from collections.abc import AsyncIterator, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
+from urllib.parse import urlsplit
+
+from handlers.secrets import SealingKey, Vault
+from messages.errors import Misconfigured
+from workers.broker.connection import refuse_wrong_login
+from workers.client import Publisher
+from workers.factory import now
+from workers.portal.app import portal_app
+from workers.portal.site import PortalSettings, Site
+from workers.runtime.signals import stop_signals
+from workers.runtime.systemd import notify, show_life
+from workers.serving.guard import is_loopback
+from workers.serving.serve import bound, serve
+from workers.settings import Settings
+
+_PUBLISH_ATTEMPTS = 2
+"""A person waits for the page. The second attempt replaces a connection that was lost."""
+
+
+async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
+    """Serve the portal until SIGTERM or SIGINT.
+
+    Raises:
+        Misconfigured: a setting is missing or unsafe, or the address is taken.
+    """
+    with stop_signals(asyncio.Event()) as stopping:
+        async with serving_portal(settings):
+            await refuse_wrong_login(settings.amqp_url.get_secret_value())
+            notify("READY=1")
+            on_ready()
+            await asyncio.gather(show_life(stopping), stopping.wait())
+
+
+@asynccontextmanager
+async def serving_portal(settings: Settings) -> AsyncIterator[None]:
+    """Serve the portal while the block runs. Raises the same errors as ``run_portal``."""
+    refuse_open_portal(settings)
+    own, url = portal_settings(settings), settings.amqp_url.get_secret_value()
+    publisher = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS, sealing_key=own.sealing_key)
+    app = portal_app(Site(own, publisher, now))
+    if (listening := bound(settings.portal_listen, "portal")) is None:
+        raise Misconfigured(f"The portal cannot open {settings.portal_listen} (PMP_PORTAL_LISTEN).")
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(publisher.close)
+        stopping = asyncio.Event()
+        serving = asyncio.create_task(serve(app, listening, stopping, certificate=settings.portal_certificate))
+        stack.push_async_callback(asyncio.wait_for, serving, None)
+        stack.callback(stopping.set)
+        yield
+
+
+def portal_settings(settings: Settings) -> PortalSettings:
+    """Return what the portal may know.
+
+    Raises:
+        Misconfigured: there is no sealing key.
+    """
+    if settings.portal_sealing_key:
+        key_id, text = settings.portal_sealing_key.split()
+        key = SealingKey(key_id, base64.b64decode(text))
+    elif settings.sealing_keys:
+        key = Vault(settings.private_keys()).sealing_key
+    else:
+        raise Misconfigured("Set PMP_PORTAL_SEALING_KEY. `pmp keys public` prints it where the workers run.")
+    return PortalSettings(
+        url=settings.portal_url.rstrip("/"), sealing_key=key, documents=settings.portal_documents,
+        zone=settings.programme.zone, programme_name=settings.programme_name, contact_email=settings.contact_email,
+        contact_phone=settings.contact_phone, forms_per_minute=settings.portal_forms_per_minute,
+        file_bytes_max=settings.file_bytes_max,
+    )  # fmt: skip
+
+
+def refuse_open_portal(settings: Settings) -> None:
+    """Refuse to show the portal to other machines without TLS and a second factor.
+
+    Raises:
+        Misconfigured: names the setting that is missing or wrong.
+    """
+    if not settings.portal_listen:
+        raise Misconfigured("There is no portal, because PMP_PORTAL_LISTEN is empty.")
+    url = urlsplit(settings.portal_url)
+    listens_elsewhere, is_elsewhere = not is_loopback(settings.portal_listen), not is_loopback(url.netloc)
+    needs_tls = listens_elsewhere and settings.portal_listen.rpartition(":")[0] not in settings.unverified_hosts
+    faults = [
+        ("portal_url" not in settings.model_fields_set, "Set PMP_PORTAL_URL to its address in browsers."),
+        (url.path.strip("/") != "", "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."),
+        (needs_tls and settings.portal_certificate is None, "Set PMP_PORTAL_CERTIFICATE, or let the portal listen on "
+         "127.0.0.1 behind a proxy that encrypts."),
+        ((needs_tls or is_elsewhere) and url.scheme != "https", "PMP_PORTAL_URL must begin with https://."),
+        ((listens_elsewhere or is_elsewhere) and not settings.programme.second_factor_required, "Other machines can reach it, "
+         "so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."),
+    ]  # fmt: skip
+    if why := [text for is_wrong, text in faults if is_wrong]:
+        raise Misconfigured(f"The portal cannot start like this. {why[0]}")

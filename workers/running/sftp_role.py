@@ -1,0 +1,72 @@
+"""Run the SFTP server from the settings of a site. Importing this needs the extra ``sftp``."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from datetime import datetime
+
+from messages.codec import Limits
+from messages.errors import Misconfigured
+from workers import factory
+from workers.broker.connection import refuse_wrong_login
+from workers.client import Publisher
+from workers.runtime.signals import stop_signals
+from workers.runtime.systemd import notify, show_life
+from workers.serving.broker_logins import BrokerLogins
+from workers.serving.serve import bound
+from workers.settings import Settings
+from workers.sftp.courier import Courier
+from workers.sftp.folder import Intake
+from workers.sftp.keys import host_keys, public_key
+from workers.sftp.server import KeyClient, listening_for_uploads, login_of
+from workers.sftp.spool import opened_spool
+
+_FINISH_SECONDS = 10.0
+"""Enough for RabbitMQ to confirm the largest file, and well within the time that systemd gives for stopping."""
+
+
+async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]) -> None:
+    """Serve SFTP until SIGTERM or SIGINT. ``on_ready`` gets the fingerprints of the host keys.
+
+    Raises:
+        Misconfigured: a setting is missing or wrong, or the address or the spool is taken.
+    """
+    with stop_signals(asyncio.Event()) as stopping:
+        await refuse_wrong_login(settings.amqp_url.get_secret_value())
+        async with serving_sftp(settings) as fingerprints:
+            notify("READY=1")
+            on_ready(fingerprints)
+            await asyncio.gather(show_life(stopping), stopping.wait())
+
+
+@asynccontextmanager
+async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory.now) -> AsyncIterator[Sequence[str]]:
+    """Serve SFTP while the block runs, and provide the fingerprints of the host keys. Raises as ``run_sftp``."""
+    if not settings.sftp_listen:
+        raise Misconfigured("There is no SFTP server, because PMP_SFTP_LISTEN is empty.")
+    url, entered = settings.amqp_url.get_secret_value(), settings.sftp_clients
+    clients = {
+        login_of(login): KeyClient(client.user, [public_key(text, login) for text in client.keys])
+        for login, client in entered.items()
+    }
+    passwords = {client.user: client.password.get_secret_value() for client in entered.values()}
+    async with AsyncExitStack() as stack:
+        spool = stack.enter_context(opened_spool(settings.sftp_spool, settings.sftp_spool_bytes_max, now))
+        if (listening := bound(settings.sftp_listen, "sftp")) is None:
+            raise Misconfigured(f"The SFTP server cannot open {settings.sftp_listen} (PMP_SFTP_LISTEN).")
+        stack.enter_context(listening)
+        keys = await asyncio.to_thread(host_keys, settings.sftp_host_key)
+        logins, reporter = BrokerLogins(url, app_id="pmp-sftp"), Publisher(url, app_id="pmp-sftp", attempts_max=2)
+        stack.push_async_callback(logins.close)
+        stack.push_async_callback(reporter.close)
+        courier = Courier(spool, logins, passwords, reporter, now)
+        sending = asyncio.create_task(courier.run())
+        stack.push_async_callback(asyncio.wait, [sending])
+        stack.callback(sending.cancel)
+        stack.push_async_callback(courier.finish, _FINISH_SECONDS)
+        limits = Limits(file_bytes_max=settings.file_bytes_max)
+        intake = Intake(settings.programme.state.upper(), limits, spool, courier, now)
+        await stack.enter_async_context(listening_for_uploads(listening, intake, keys, clients))
+        yield [f"{key.get_algorithm()} {key.get_fingerprint()}" for key in keys]
