@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import io
 import json
 import re
-import zlib
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -22,6 +20,7 @@ from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
 from messages.files.archives import is_archive
 from messages.files.documents import not_json, plain_json
+from messages.files.gunzip import gunzip
 from messages.message import Message, field_names, kinds
 
 # For each error of pydantic: our own code, which never changes, and the text for the sender.
@@ -61,7 +60,9 @@ _FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
 )
 
 _FAULTS_MAX = 100
-_STEP_BYTES = 4 * 1024 * 1024
+_MEMBER_START = re.compile(rb"\x1f\x8b\x08[\x00-\x1f]")  # RFC 1952, 2.3.1. By chance it occurs once in 134 MB.
+_DEFLATE_RATIO_MAX = 1032
+_MEASURED_BYTES_MAX = 1024 * 1024  # This takes a millisecond or two, which an event loop can spare.
 _LARGE_BYTES = 64 * 1024
 # Pydantic needs 0.7 KB for each object and 1 KB for each unknown field. The longest lists have 5,000 items of about ten objects.
 _OBJECTS_MAX = 60_000
@@ -125,27 +126,27 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
 
 
 def unpacked_size(body: bytes, content_encoding: str) -> int:
-    """Return the size of a body after unpacking, without unpacking it.
+    """Return the most bytes that ``decode`` unpacks of a body. This is quick, whatever the body contains.
 
-    A gzip body names its size at the end (RFC 1952: ISIZE). The sender may have written a wrong size there. ``decode`` unpacks
-    only as much as the body names, and refuses a body that contains more. An archive that is the content itself is opened later,
-    and counts as the largest possible file, so that a batch never holds many of them.
+    A gzip member names its size at the end (RFC 1952: ISIZE), and ``decode`` refuses a body that contains more. Where the size
+    is not cheap to know, the body counts as the largest possible file, so that a batch never holds many of them. That is so for
+    several members, and for an archive that is the content itself, which is opened later.
     """
-    is_packed = _is_gzip(content_encoding)
-    if is_archive(_start_of_gzip(body) if is_packed else body):
-        return Limits().file_unpacked_bytes_max
-    return _stated_size(body) if is_packed else len(body)
-
-
-def _start_of_gzip(body: bytes) -> bytes:
+    largest = Limits().file_unpacked_bytes_max
+    if not _is_gzip(content_encoding):
+        return largest if is_archive(body) else len(body)
+    if _MEMBER_START.search(body, 1):
+        return largest
+    stated = int.from_bytes(body[-4:], "little")
+    # Each zero byte of padding divides the number at the end by 256.
+    may_be_padded = body.endswith(b"\0") and stated * 256 <= len(body) * _DEFLATE_RATIO_MAX
     try:
-        return zlib.decompressobj(wbits=31).decompress(body[:_LARGE_BYTES], 4)
-    except zlib.error:
-        return b""
-
-
-def _stated_size(body: bytes) -> int:
-    return max(len(body), int.from_bytes(body[-4:], "little"))
+        start = gunzip(body[:_LARGE_BYTES], _MEASURED_BYTES_MAX if may_be_padded else 4)
+    except Malformed:
+        return largest if len(body) > _LARGE_BYTES else len(body)
+    if is_archive(start) or len(start) > _MEASURED_BYTES_MAX:
+        return largest
+    return max(len(body), len(start) if may_be_padded else stated)
 
 
 def encode(message: Message) -> tuple[bytes, str]:
@@ -153,16 +154,6 @@ def encode(message: Message) -> tuple[bytes, str]:
     if isinstance(message, DispensationFileSubmitted):
         return message.body, ASAP
     return message.model_dump_json(exclude_none=True).encode(), JSON
-
-
-def _in_steps(unpacker: zlib._Decompress, packed: bytes, bytes_max: int) -> bytes:
-    """Unpack up to so many bytes. In one call, zlib would need twice their memory."""
-    unpacked = io.BytesIO()
-    while not unpacker.eof and (room := bytes_max - unpacked.tell()) > 0:
-        if not unpacked.write(unpacker.decompress(packed, min(room, _STEP_BYTES))):
-            break
-        packed = unpacker.unconsumed_tail
-    return unpacked.getvalue()
 
 
 def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
@@ -182,15 +173,12 @@ def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
         )
     if model.content_type == ASAP:
         bytes_max = limits.file_unpacked_bytes_max
-    unpacker = zlib.decompressobj(wbits=31)
-    try:
-        unpacked = _in_steps(unpacker, body, min(_stated_size(body), bytes_max) + 1)
-    except zlib.error as error:
-        raise Malformed("The body is not gzip.", field="body", code="not_gzip") from error
+    expected_bytes = unpacked_size(body, encoding)
+    unpacked = gunzip(body, min(expected_bytes, bytes_max))
     if len(unpacked) > bytes_max:
         raise Malformed(f"The body unpacks to more than {bytes_max} bytes.", field="body", code="body_too_large")
-    if not unpacker.eof or unpacker.unused_data:
-        raise Malformed("The gzip body is incomplete, or other data follows it.", field="body", code="not_gzip")
+    if len(unpacked) > expected_bytes:
+        raise Malformed("The gzip data is incomplete or damaged: its size is wrong.", field="body", code="not_gzip")
     return unpacked
 
 

@@ -113,7 +113,9 @@ async def _supplies(tx: Transaction, ids: set[str], policy: Policy, now: datetim
     try:
         found = await dispensed_to(tx, ids, born_on=(), from_on=date.min, to_on=date.max, policy=policy)
     except Refuse:
-        found = await dispensed_to(tx, ids, born_on=(), from_on=now.date() - _RECENT, to_on=date.max, policy=policy)
+        found = await dispensed_to(
+            tx, ids, born_on=(), from_on=policy.local_date(now) - _RECENT, to_on=date.max, policy=policy
+        )
     return found.supplies
 
 

@@ -72,7 +72,7 @@ async def report_request(
 ) -> ReportRequest:
     """Return what a report needs to know about its request."""
     return ReportRequest(
-        report_id=f"H{request.asked_at.year}-{request.no:06}",
+        report_id=f"H{context.policy.local_date(request.asked_at).year}-{request.no:06}",
         people=patient_ids,
         criteria=Criteria.model_validate_json(request.criteria) if request.criteria else None,
         subject=request.subject,

@@ -95,7 +95,7 @@ async def dispensed_to(
     newest_first = [
         one for one in records if one[0].filled_on >= recent or may_count(one[0], first_day, policy.alert_window_days)
     ]
-    found = _with_drugs(newest_first, await _knowledge(tx, newest_first), today)
+    found = _with_drugs(newest_first, await _knowledge(tx, newest_first), today, policy)
     return Dispensings(found[:count], complete_to, found[count:] if with_earlier else None)
 
 
@@ -126,7 +126,7 @@ def _newest_first(found: Iterable[Read]) -> list[Read]:
 async def dispensed_by(
     tx: Transaction,
     rows: Sequence[Row],
-    policy: Policy,  # noqa: ARG001 - as in version 0.1.0
+    policy: Policy,
     today: date = date.max,
 ) -> list[Dispensed]:
     """Return the supplies in these records, in the same order, whoever the patients are."""
@@ -135,7 +135,9 @@ async def dispensed_by(
     by_patient: dict[str, list[Read]] = {}
     for one in found:
         by_patient.setdefault(one[0].patient_key, []).append(one)
-    supplies = {one.record.key: one for group in by_patient.values() for one in _with_drugs(group, known, today)}
+    supplies = {
+        one.record.key: one for group in by_patient.values() for one in _with_drugs(group, known, today, policy)
+    }
     return [supplies[record.key] for record, _ in found]
 
 
@@ -148,11 +150,12 @@ async def _knowledge(tx: Transaction, found: Iterable[Read]) -> Knowledge:
     return await drugs.knowledge_of(tx, {product for record, _ in found for product in record.products})
 
 
-def _with_drugs(found: Sequence[Read], known: Knowledge, today: date) -> list[Dispensed]:
+def _with_drugs(found: Sequence[Read], known: Knowledge, today: date, policy: Policy) -> list[Dispensed]:
     """Return the supplies of one patient, in the same order. An early refill may wait for the supply before."""
     read = [(record, row, read_original(row["original"])) for record, row in found]
     supplies = [
-        supply_of(record, row["original"], fields, known, min(today, reported_on(row))) for record, row, fields in read
+        supply_of(record, row["original"], fields, known, min(today, reported_on(row, policy.zone)))
+        for record, row, fields in read
     ]
     used = {supply.key: supply for supply in with_refills(supplies)}
     return [

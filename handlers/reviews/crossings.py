@@ -56,7 +56,9 @@ async def crossings_of(
     by_person: dict[tuple[str, str], list[Supply]] = defaultdict(list)
     for patient, one in owned:
         if (row := sent.get(one.key)) is not None:
-            supply = supply_of(one, row["original"], read_original(row["original"]), known, reported_on(row))
+            supply = supply_of(
+                one, row["original"], read_original(row["original"]), known, reported_on(row, policy.zone)
+            )
             by_person[patient, persons.get(one.key, patient)].append(supply)
     imported = {key for key, row in sent.items() if is_imported(row["said_at"])}
     return [

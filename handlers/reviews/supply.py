@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import UTC, date, tzinfo
 from decimal import Decimal
 from types import MappingProxyType
 from typing import Final, Literal
@@ -15,7 +15,7 @@ from handlers.dispensing.products import completed, is_identified
 from handlers.reviews.treatments import DAY, plus
 from messages.asap.values import canonical_quantity
 from messages.history_report import UNKNOWN_DAYS_MAX
-from store.contract import Row
+from store.contract import Row, as_moment
 from store.dispensing.drugs import Drug, Knowledge
 from store.dispensing.extracts import real_time_of
 from store.reviews.treatments import PatientRecord, RecordKey
@@ -157,16 +157,16 @@ def supply_of(record: PatientRecord, text: str, fields: Original, known: Knowled
     )  # fmt: skip
 
 
-def reported_on(row: Row) -> date:
+def reported_on(row: Row, zone: tzinfo = UTC) -> date:
     """Return the day on which a record got its present content. Nobody could know of a later sale.
 
     A revision keeps the day received, so the time of its transaction counts. The oldest revisions have none.
     """
     if row["revision"] == 1:
         return date.fromisoformat(row["received_on"])
-    return (
-        date.fromisoformat(max(row["received_on"], real_time_of(row["said_at"])[:10])) if row["said_at"] else date.max
-    )
+    if not row["said_at"]:
+        return date.max
+    return max(date.fromisoformat(row["received_on"]), as_moment(real_time_of(row["said_at"])).astimezone(zone).date())
 
 
 def _dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:

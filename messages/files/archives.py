@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gzip
 import io
 import zipfile
 import zlib
@@ -10,14 +9,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import IO, Final, cast
+from typing import IO, Final
 
 from messages.errors import Malformed
+from messages.files.gunzip import GZIP_START, GunzipStream
 from messages.files.uploads import is_system_file
 
 _ZIP: Final = b"PK"
 _ZIP_KINDS: Final = (b"\x03\x04", b"\x05\x06")  # the first file, or the end of an empty archive
-_GZIP: Final = b"\x1f\x8b"
 _OLD_EXCEL: Final = b"\xd0\xcf\x11\xe0"
 _WORKBOOK_PART: Final = "xl/workbook.xml"
 _WORKBOOKS: Final = {
@@ -25,7 +24,7 @@ _WORKBOOKS: Final = {
     "xl/workbook.bin": "a binary Excel workbook (.xlsb)",
     "content.xml": "an OpenDocument file (.ods)",
 }
-_DAMAGE: Final = (zipfile.BadZipFile, gzip.BadGzipFile, zlib.error, EOFError, NotImplementedError)
+_DAMAGE: Final = (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError)
 _ENCRYPTED: Final = 0x1
 _BLOCK_BYTES: Final = 1024 * 1024
 
@@ -69,8 +68,8 @@ def members_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Memb
                     Member(entry.filename, entry.file_size, stack.enter_context(_opened(archive, entry)))
                     for entry in _entries(archive, limits)
                 ]
-            elif start.startswith(_GZIP):
-                unpacked = cast("IO[bytes]", stack.enter_context(gzip.GzipFile(fileobj=file)))
+            elif start.startswith(GZIP_START):
+                unpacked = stack.enter_context(io.BufferedReader(GunzipStream(file)))
                 yield [Member("", _measured(unpacked, limits), unpacked)]
             else:
                 yield [Member("", size, file)]
@@ -80,7 +79,7 @@ def members_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Memb
 
 def is_archive(raw: bytes) -> bool:
     """Return whether some bytes begin as a ZIP or gzip file does."""
-    return _is_zip(raw[:4]) or raw.startswith(_GZIP)
+    return _is_zip(raw[:4]) or raw.startswith(GZIP_START)
 
 
 def is_workbook(file: IO[bytes]) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -77,6 +77,24 @@ async def test_a_day_sold_counts_if_a_later_revision_brings_it(clinic):
     await clinic.fill(p.OXYCODONE_30, 120, 30, -1, sold=3, prescription_number=number, status="revise")
     assert await alert_days(clinic) == [day(3).isoformat()]
     assert [one.starts_on for one in (await clinic.report()).fills] == [day(3)]
+
+
+async def test_a_revision_late_in_the_evening_cannot_know_of_tomorrows_sale(clinic):
+    programme = clinic.office.programme
+    lenient = programme.policy.model_copy(update={"check_severities": {"R04": "warning"}})
+    clinic.office.programme = replace(programme, policy=lenient)
+    number = await clinic.fill(p.OXYCODONE_30, 120, 30, -1)
+    clinic.office.now += timedelta(hours=12, minutes=30)  # 23:30 in Connecticut
+    await clinic.fill(p.OXYCODONE_30, 120, 30, -1, sold=1, prescription_number=number, status="revise")
+    assert await alert_days(clinic) == [day(-1).isoformat()]
+    clinic.office.now += timedelta(days=5)
+    assert [one.starts_on for one in (await clinic.report()).fills] == [day(-1)]
+
+
+async def test_a_report_on_new_years_eve_has_the_old_year_in_its_id(clinic):
+    await clinic.fill(p.OXYCODONE_30, 120, 30, -1)
+    clinic.office.now = datetime(2026, 12, 31, 23, 30, tzinfo=clinic.office.programme.policy.zone).astimezone(UTC)
+    assert (await clinic.report()).report_id.startswith("H2026-")
 
 
 async def test_a_persons_fill_with_an_animals_name_counts_and_is_named(clinic):

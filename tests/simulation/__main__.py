@@ -13,6 +13,7 @@ from tests.simulation.command import run
 from tests.simulation.place import emptied
 from tests.simulation.show import report, show
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, own_settings
+from workers.cli.files import explaining
 from workers.cli.output import hint, print_json, progress_bar, say
 from workers.runtime import logs
 
@@ -42,10 +43,11 @@ async def simulate(
     With --drill the database is backed up on one of the last days. One more day with histories and merges follows the month. Then
     the backup is restored, `pmp recover` runs, and each table is compared with the lost one.
     """
-    if folder.exists() and not (folder / _LOG).is_file() and (not folder.is_dir() or any(folder.iterdir())):
-        raise WrongUse(f"--folder is emptied first, but {folder} has files of something else: name another folder.")
     settings = own_settings()
-    emptied(folder)
+    with explaining(folder, "written"):
+        if folder.exists() and not (folder / _LOG).is_file() and (not folder.is_dir() or any(folder.iterdir())):
+            raise WrongUse(f"--folder is emptied first, but {folder} has files of something else: name another folder.")
+        emptied(folder)
     with (folder / _LOG).open("w", encoding="utf-8", buffering=1) as log:
         logs.configure(logging.INFO, to=log)
         with progress_bar("The days pass", quiet=json):

@@ -10,10 +10,10 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from messages.errors import Invalid, Permanent
+from messages.errors import Invalid, Malformed
 from notifier.delivery_reports import BYTES_READ, failures_in, files_in
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID
+from workers.cli.files import APP_ID, explaining, reading
 from workers.cli.output import hint, print_json, say
 from workers.client import Publisher
 
@@ -50,8 +50,8 @@ async def bounce(
         for file in files:
             try:
                 counts += await _publish(file, publisher, delete=delete)
-            except OSError as error:
-                hint(f"{file or 'Standard input'}: {error.strerror}.")
+            except Malformed as error:
+                hint(error.text)
                 counts["unreadable"] += 1
     finally:
         await publisher.close()
@@ -68,19 +68,18 @@ def _files(source: Path | None) -> list[Path | None]:
         raise WrongUse("Name a file or a folder, or pipe an e-mail into this command.")
     if source is None or str(source) == "-":
         return [None]
-    try:
+    with explaining(source):
         return [*files_in(source)] if source.is_dir() else [source]
-    except OSError as error:
-        raise Permanent(f"{source} cannot be read: {error.strerror}.") from None
 
 
 def _beginning(file: Path | None) -> bytes:
     if file is not None:
-        with file.open("rb") as opened:
+        with reading(file) as opened:
             return opened.read(BYTES_READ)
-    content = sys.stdin.buffer.read(BYTES_READ)
-    while sys.stdin.buffer.read(BYTES_READ):  # a mail server takes a closed pipe for a failure
-        pass
+    with explaining("Standard input"):
+        content = sys.stdin.buffer.read(BYTES_READ)
+        while sys.stdin.buffer.read(BYTES_READ):  # a mail server takes a closed pipe for a failure
+            pass
     return content
 
 
@@ -98,5 +97,6 @@ async def _publish(file: Path | None, publisher: Publisher, *, delete: bool) -> 
             await publisher.publish(one.bounced, message_id=one.message_id)
             counts["published"] += 1
     if delete and file is not None and not counts["unreadable"]:
-        await asyncio.to_thread(file.unlink, missing_ok=True)
+        with explaining(file, "deleted"):
+            await asyncio.to_thread(file.unlink, missing_ok=True)
     return counts

@@ -20,7 +20,7 @@ from messages.files.archives import ArchiveLimits
 from messages.files.table_files import open_table, parts_of
 from messages.files.tables import NoHeader
 from store.dispensing.drugs import Composition
-from workers.cli.files import read
+from workers.cli.files import naming, read, reading
 from workers.cli.output import Bar, hint, print_json, progress_bar, say
 from workers.settings.verified_tls import refuse_unverified_address
 
@@ -94,11 +94,8 @@ def _failed(url: str, why: str) -> Transient:
 
 def read_file(path: Path, files: DrugFiles, *, quiet: bool) -> None:
     """Add a table, or all tables of an archive."""
-    try:
-        with path.open("rb") as file:
-            read_stream(file if file.seekable() else BytesIO(read(path)), path.name, files, quiet=quiet)
-    except OSError as error:
-        raise Malformed(f"{path} cannot be read: {error.strerror or error}.") from None
+    with reading(path) as file:
+        read_stream(file if file.seekable() else BytesIO(read(path)), path.name, files, quiet=quiet)
 
 
 def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) -> None:
@@ -130,7 +127,7 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
 
 def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition]:
     """Return the strengths in a file of any form."""
-    with open_table(BytesIO(read(path)), [STRENGTHS], LIMITS) as found:
+    with BytesIO(read(path)) as file, naming(path), open_table(file, [STRENGTHS], LIMITS) as found:
         for name in found.left_out:
             hint(f"warning: {name} is left out, because it has no header of a table of strengths.")
         return strengths_of(found.table, ndc_digits=ndc_digits)

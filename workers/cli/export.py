@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from datetime import date
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Literal, TextIO
+from typing import IO, Annotated, Literal
 
 from cyclopts import Parameter
 
@@ -20,6 +20,7 @@ from store.contract import Row, Store, Transaction
 from store.operations.audit import record_act
 from store.switching.exports import Query
 from workers.cli.app import AsJson, Why, WrongUse, decision, site_settings, store_to_change
+from workers.cli.files import refuse_unwritable, writing
 from workers.cli.options import day_of
 from workers.cli.output import counted, hint, print_json, progress_bar, say
 
@@ -87,25 +88,17 @@ async def _pages(store: Store, table: Table, period: tuple[date, date], policy: 
 
 
 @contextmanager
-def _new_private_file(file: Path) -> Iterator[TextIO]:
+def _new_private_file(file: Path) -> Iterator[IO[str]]:
     """Provide a file for the owner alone. It gets its name when it is complete, so that no part passes for the whole."""
-    if os.path.lexists(file):
-        raise Invalid(f"{file} exists. An export replaces no file.")
+    refuse_unwritable(file, must_be_new=True)
     part = file.with_name(f"{file.name}.part")
-    try:
-        descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    except FileExistsError:
-        raise Invalid(f"{part} exists. Another export runs, or one was killed: then delete that file.") from None
-    except OSError as error:
-        raise Invalid(f"{file} cannot be written: {error.strerror}.") from None
-    try:
-        # Without the byte order mark, Excel would not read it as UTF-8.
-        with os.fdopen(descriptor, "w", encoding="utf-8-sig", newline="") as out:
+    if os.path.lexists(part):
+        raise Invalid(f"{part} exists. Another export runs, or one was killed: then delete that file.")
+    with writing(part, "x", encoding="utf-8-sig") as out:  # Excel reads UTF-8 only behind a byte order mark.
+        try:
             yield out
             out.flush()
-            os.fsync(descriptor)
-        part.rename(file)
-    except OSError as error:
-        raise Invalid(f"{file} cannot be written: {error.strerror}.") from None
-    finally:
-        part.unlink(missing_ok=True)
+            os.fsync(out.fileno())
+            part.rename(file)
+        finally:
+            part.unlink(missing_ok=True)

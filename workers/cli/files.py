@@ -1,25 +1,27 @@
-"""Read files that are to be sent, and send them."""
+"""Read, write and send the files that commands name. Every fault names the file and the cause."""
 
 from __future__ import annotations
 
 import asyncio
-import zlib
+import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from typing import IO
 
 from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import ASAP
-from messages.errors import Malformed
+from messages.errors import Invalid, Malformed, Permanent
+from messages.files.gunzip import GZIP_START, gunzip
 from messages.files.packing import wire_form
 from workers.cli.output import hint
 from workers.client import Publisher
 
 APP_ID = "pmp-cli"
 _ASAP_KIND = "dispensation.file_submitted"
-_GZIP = b"\x1f\x8b"
 _SILENT_SECONDS = 5.0
 
 
@@ -31,6 +33,58 @@ class Body:
     content_encoding: str | None = None
 
 
+class _FileFault(Malformed, Invalid):
+    """Released functions raise either of the two for a file."""
+
+
+@contextmanager
+def explaining(name: Path | str, verb: str = "read") -> Iterator[None]:
+    """Turn an error of the operating system into ``Malformed``."""
+    try:
+        yield
+    except OSError as error:
+        raise _FileFault(f"{name} cannot be {verb}: {error.strerror or 'it is no ordinary file'}.") from None
+
+
+@contextmanager
+def naming(file: Path) -> Iterator[None]:
+    """Put the name of a file before the errors of reading it."""
+    with explaining(file):
+        try:
+            yield
+        except Permanent as error:
+            raise _FileFault(f"{file}: {error.text}", faults=error.faults, field=error.field) from None
+
+
+@contextmanager
+def reading(file: Path) -> Iterator[IO[bytes]]:
+    """Provide the bytes of a file as a stream."""
+    with explaining(file), file.open("rb") as stream:
+        yield stream
+
+
+@contextmanager
+def writing(file: Path, mode: str = "w", *, encoding: str = "utf-8", permissions: int = 0o600) -> Iterator[IO[str]]:
+    """Provide a text file. By default only its owner can read a new one, because it may get patient data."""
+    with explaining(file, "written"), open(
+        file, mode, encoding=encoding, errors="replace", newline="", opener=partial(os.open, mode=permissions)
+    ) as out:  # fmt: skip
+        yield out
+
+
+def refuse_unwritable(file: Path, *, must_be_new: bool = False) -> None:
+    """Try an output file before anything is sent or released. It stays as it is, or absent."""
+    if not os.path.lexists(file):
+        with writing(file, "x") as probe:
+            file.unlink()
+            probe.write("x")  # A full disk may still have room for a name.
+    elif must_be_new:
+        raise _FileFault(f"{file} exists. This command replaces no file.")
+    elif not (os.path.exists(file) and file.is_fifo()):  # noqa: PTH110 - it never raises. A probe would end a pipe.
+        with writing(file, "a") as probe:
+            os.write(probe.fileno(), b"")
+
+
 def refuse_unreadable(files: Iterable[Path]) -> None:
     """Check that every file can be opened, before the first one is sent.
 
@@ -38,10 +92,8 @@ def refuse_unreadable(files: Iterable[Path]) -> None:
         Malformed: one cannot be read.
     """
     for file in files:
-        try:
-            file.open("rb").close()
-        except OSError as error:
-            raise _unreadable(file, error) from None
+        with reading(file):
+            pass
 
 
 def read(file: Path) -> bytes:
@@ -51,11 +103,8 @@ def read(file: Path) -> bytes:
         Malformed: it cannot be read, or is larger than any file that the workers accept.
     """
     bytes_max = Limits().file_unpacked_bytes_max
-    try:
-        with file.open("rb") as opened:
-            found = opened.read(bytes_max + 1)  # a device may have no end
-    except OSError as error:
-        raise _unreadable(file, error) from None
+    with reading(file) as stream:
+        found = stream.read(bytes_max + 1)  # a device may have no end
     if len(found) > bytes_max:
         raise Malformed(f"{file} has more than {bytes_max} bytes.")
     return found
@@ -68,15 +117,12 @@ def read_unpacked(file: Path, *, bytes_max: int) -> bytes:
         Malformed: it cannot be read, is broken gzip, or unpacks to more than ``bytes_max``.
     """
     raw = read(file)
-    if not raw.startswith(_GZIP):
+    if not raw.startswith(GZIP_START):
         return raw
-    unpacker = zlib.decompressobj(wbits=31)
-    try:
-        unpacked = unpacker.decompress(raw, bytes_max + 1)
-    except zlib.error:
-        raise Malformed(f"{file} is a damaged gzip file.") from None
-    if len(unpacked) > bytes_max or not unpacker.eof:
-        raise Malformed(f"{file} is incomplete, or larger than {bytes_max} bytes when unpacked.")
+    with naming(file):
+        unpacked = gunzip(raw, bytes_max)
+    if len(unpacked) > bytes_max:
+        raise Malformed(f"{file} is larger than {bytes_max} bytes when unpacked.")
     return unpacked
 
 
@@ -95,10 +141,6 @@ def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
     if len(body.wire) > bytes_max:
         raise Malformed(f"{file} has {len(body.wire)} bytes to send. At most {bytes_max} are allowed: split it.")
     return body
-
-
-def _unreadable(file: Path, error: OSError) -> Malformed:
-    return Malformed(f"{file} cannot be read: {error.strerror}.")
 
 
 async def ask_about(publisher: Publisher, file: Path, body: Body, *, message_id: str, timeout_seconds: float) -> Answer:

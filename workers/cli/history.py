@@ -20,7 +20,7 @@ from messages.card import CardChecked
 from messages.history import Animal, Criteria, HistoryActivityRequested, HistoryCopyRequested, IdentityDocument, Period
 from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID
+from workers.cli.files import APP_ID, read, refuse_unwritable, writing
 from workers.cli.options import DAY
 from workers.cli.output import counted, hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.submissions import show_answer
@@ -58,6 +58,10 @@ class _Wanted:
     html: Path | None
     json: bool
     animal: Animal | None = None
+
+    def __post_init__(self) -> None:
+        if self.html is not None:
+            refuse_unwritable(self.html)
 
 
 @app.default
@@ -158,7 +162,7 @@ async def copy(
     """Make the patient's own copy, with the list of who looked. Only administrators can do this."""
     criteria = _criteria(last, first, born, zip_code, middle, gender)
     wanted = _Wanted(_numbers(choose, "--choose"), (), html, json)
-    sha256 = hashlib.sha256(await asyncio.to_thread(document.read_bytes)).hexdigest()
+    sha256 = hashlib.sha256(read(document)).hexdigest()
     proof = IdentityDocument(kind=document_kind, sha256=sha256)
 
     async def ask(client: HistoryClient) -> int:
@@ -243,7 +247,7 @@ def _period(from_on: date | None, to_on: date | None) -> Period | None:
     if from_on is None:
         return None
     try:
-        return Period(from_on=from_on, to_on=to_on or now().date())
+        return Period(from_on=from_on, to_on=to_on or site_settings().programme.local_date(now()))
     except ValidationError:
         raise WrongUse("The period ends before it begins.") from None
 
@@ -281,8 +285,8 @@ async def _show_patient(client: HistoryClient, answer: HistoryAnswer, criteria: 
 
 def write_page(file: Path, page: str) -> None:
     """Write a page with patient data. Only its owner can read a new file."""
-    file.touch(mode=0o600)
-    file.write_text(page, encoding="utf-8")
+    with writing(file) as out:
+        out.write(page)
 
 
 def _list(answer: HistoryAnswer) -> None:

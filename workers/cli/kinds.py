@@ -20,7 +20,7 @@ from messages.samples import sample_of
 from workers import specifications
 from workers.broker.topology import INBOUND
 from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID, read, telling_of_silence
+from workers.cli.files import APP_ID, naming, read, telling_of_silence
 from workers.cli.output import hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.submissions import show_answer
 from workers.client import Publisher, new_message_id
@@ -166,7 +166,8 @@ async def publish(
     settings, model = site_settings(), model_of(kind)
     body, own_id, answer = read(file), message_id or new_message_id(), None
     if model.content_type == JSON:
-        body = only_file_of(body, ArchiveLimits(settings.file_bytes_max))
+        with naming(file):
+            body = only_file_of(body, ArchiveLimits(settings.file_bytes_max))
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
         try:
             if wait:

@@ -24,6 +24,7 @@ from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
 from workers.cli.app import AsJson, WrongUse, existing_store, site_settings
 from workers.cli.bounces import bounce
+from workers.cli.files import writing
 from workers.cli.output import hint, moment, print_json, print_list, say
 from workers.factory import now, renderer_of, transport_of
 
@@ -171,8 +172,6 @@ def _shapes(facts: Iterable[Fact]) -> dict[str, object]:
 
 
 def _written(file: Path, content: str) -> None:
-    try:
-        file.write_text(content, "utf-8")
-    except OSError as error:
-        raise Permanent(f"{file} cannot be written: {error.strerror}.") from None
+    with writing(file, permissions=0o666) as out:
+        out.write(content)
     hint(f"Written: {file}")

@@ -8,6 +8,7 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
+from messages.errors import Misconfigured, Permanent
 from store.contract import Transaction, is_postgres
 from store.operations import audit, overview, proofs
 from store.operations.audit import Head, Verified
@@ -24,6 +25,7 @@ from workers.cli.app import (
     site_settings,
     store_of_any_age,
 )
+from workers.cli.files import refuse_unwritable
 from workers.cli.output import counted, print_json, progress_bar, say, say_folded
 from workers.cli.status import queues_of, show_reconciliation
 from workers.factory import now
@@ -105,9 +107,13 @@ async def backup(file: Annotated[Path, Parameter(help="A new file. It contains p
     settings = site_settings()
     if is_postgres(settings.store.get_secret_value()):
         raise WrongUse(f"{_POSTGRES}\n{_DOCUMENTS}")
+    refuse_unwritable(file, must_be_new=True)
     async with store_of_any_age(settings) as store:
         assert isinstance(store, SqliteStore)
         with progress_bar("Copying the database"):
-            await store.backup(file)
+            try:
+                await store.backup(file)
+            except Misconfigured as error:  # the disk has filled up
+                raise Permanent(f"{file}: {error}") from None
     say(f"Copied to {file} ({file.stat().st_size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
     say(_DOCUMENTS)

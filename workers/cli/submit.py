@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
+import os
 from asyncio import CancelledError
 from collections.abc import Sequence
 from pathlib import Path
@@ -13,10 +13,12 @@ from cyclopts import Parameter
 from handlers.dispensing.parsing import file_rules
 from messages.answer import Answer
 from messages.asap.reader import check_file
-from messages.codec import Limits
+from messages.codec import Limits, decode, encode
+from messages.dispensation import DispensationFileSubmitted
+from messages.envelope import ASAP, Envelope
 from messages.errors import PmpError
 from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID, ask_about, packed, read_unpacked, refuse_unreadable
+from workers.cli.files import APP_ID, ask_about, explaining, naming, packed, refuse_unreadable
 from workers.cli.output import hint, print_json, progress_bar
 from workers.cli.submissions import Report, show_answer, show_report
 from workers.cli.watch import send_new_files
@@ -32,8 +34,11 @@ def check(
     Exit code 1: not everything would be accepted.
     """
     settings = site_settings()
-    body = read_unpacked(file, bytes_max=Limits().file_unpacked_bytes_max)
-    report = check_file(body, file_rules(settings.programme, now())).as_json()
+    body = packed(file, use_gzip=None, bytes_max=settings.file_bytes_max)  # what `pmp submit` would send
+    envelope = Envelope("check", DispensationFileSubmitted.kind, "", body.wire, ASAP, body.content_encoding or "")
+    with naming(file):
+        content, _ = encode(decode(envelope, Limits(file_bytes_max=settings.file_bytes_max)))
+    report = check_file(content, file_rules(settings.programme, now())).as_json()
     if json:
         print_json(report)
     else:
@@ -106,8 +111,8 @@ def _hint_at_the_rest(results: Sequence[Report]) -> None:
 
 
 async def _watch(folder: Path, timeout_seconds: float) -> int:
-    if not await asyncio.to_thread(folder.is_dir):
-        raise WrongUse(f"{folder} is not a folder.")
+    with explaining(folder):
+        os.scandir(folder).close()
     settings = site_settings()
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
         await send_new_files(

@@ -70,7 +70,7 @@ async def web_services(
                 entrance = Entrance(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
                 certificate = settings.entrance_certificate
                 front, failures = (
-                    entrance.app(fhir(entrance, store, _portal_page(settings))),
+                    entrance.app(fhir(entrance, store, _portal_page(settings), settings.programme)),
                     Failures(store, now, settings.machine),
                 )
                 refusals = Refusals(failures)

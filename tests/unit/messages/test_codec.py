@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import hashlib
 import json
 import re
 import zlib
@@ -71,7 +72,7 @@ def _packed(text: bytes, *, cut: int = 0, more: bytes = b"") -> bytes:
         (_envelope(content_encoding="gzip"), "not_gzip", "body"),
         (_envelope(_packed(BODY, cut=3), content_encoding="gzip"), "not_gzip", "body"),
         (_envelope(_packed(BODY, more=b"more"), content_encoding="gzip"), "not_gzip", "body"),
-        (_envelope(_packed(BODY, more=gzip.compress(b"{}")), content_encoding="gzip"), "not_gzip", "body"),
+        (_envelope(_packed(BODY, more=gzip.compress(b"{}")), content_encoding="gzip"), "not_json", "body"),
         (_envelope(zlib.compress(BODY), content_encoding="gzip"), "not_gzip", "body"),
         (_envelope(gzip.compress(b"x" * 2001), content_encoding="gzip"), "body_too_large", "body"),
         (_envelope(b"x" * 2001), "body_too_large", "body"),
@@ -114,6 +115,34 @@ def test_a_gzip_body_with_a_wrong_size_is_refused() -> None:
     with pytest.raises(Malformed) as caught:
         decode(_file(liar, content_encoding="gzip"), Limits())
     assert caught.value.code == "not_gzip"
+
+
+@pytest.mark.parametrize("padding", [0, 1, 2, 3, 4, 70_000])
+@pytest.mark.parametrize("last_member", [b"", gzip.compress(b""), gzip.compress(b"x")], ids=["none", "empty", "tiny"])
+@pytest.mark.parametrize(
+    "content",
+    [b"", b"x", b" " * 200_000, b" " * 3_000_000, hashlib.shake_128().hexdigest(100_000).encode()],
+    ids=["empty", "tiny", "dense", "dense and large", "random"],
+)
+def test_no_body_unpacks_to_more_than_its_size_says(content, last_member, padding):
+    """Batches, threads and turns rely on that size."""
+    body = gzip.compress(content) + last_member + bytes(padding)
+    unpacked = decode(_file(body, content_encoding="gzip"), Limits()).body
+    assert unpacked == gzip.decompress(body)
+    assert len(unpacked) <= unpacked_size(body, "gzip")
+
+
+@pytest.mark.parametrize("start", [0, 1, 3])
+def test_an_archive_counts_as_large_wherever_the_first_member_ends(start):
+    archive = b"PK\x03\x04"
+    body = gzip.compress(archive[:start]) + gzip.compress(archive[start:])
+    assert unpacked_size(body, "gzip") == Limits().file_unpacked_bytes_max
+
+
+def test_the_limit_counts_all_members_together():
+    with pytest.raises(Malformed) as caught:
+        decode(_file(gzip.compress(b"x" * 3001) * 3, content_encoding="gzip"), LIMITS)
+    assert caught.value.code == "body_too_large"
 
 
 def test_unpacking_stops_at_the_limit() -> None:

@@ -11,7 +11,7 @@ from typing import IO, Any, Final, NamedTuple
 
 from pydantic import BaseModel
 
-from messages.errors import FieldFault, Invalid, Malformed, Permanent
+from messages.errors import FieldFault, Invalid, Malformed
 from messages.files.archives import ArchiveLimits
 from messages.files.documents import toml_of
 from messages.files.table_files import FoundTable, open_table
@@ -20,7 +20,7 @@ from messages.import_ import Batch
 from messages.sheets.cells import Calendar, has_day_first
 from messages.sheets.column_map import ColumnMap, column_map_of
 from messages.sheets.sheet import Column, RowReader, Sheet
-from workers.cli.files import read
+from workers.cli.files import naming, read, reading
 from workers.cli.output import hint
 
 LIMITS: Final = ArchiveLimits(64 * 1024**3)
@@ -162,7 +162,7 @@ class SheetReader:
     @contextmanager
     def _opened(self, file: Path) -> Iterator[tuple[IO[bytes], FoundTable]]:
         layout, _ = self.column_map.layout_of(self.sheet)
-        with naming(file), file.open("rb") as stream, open_table(stream, [layout], LIMITS) as found:
+        with reading(file) as stream, naming(file), open_table(stream, [layout], LIMITS) as found:
             yield stream, found
 
 
@@ -177,14 +177,3 @@ def load_column_map(file: Path | None, sheet: Sheet) -> ColumnMap:
     raw = read(file)
     with naming(file):
         return column_map_of(toml_of(raw), sheet)
-
-
-@contextmanager
-def naming(file: Path) -> Iterator[None]:
-    """Put the name of a file before the errors of reading it."""
-    try:
-        yield
-    except Permanent as error:
-        raise Malformed(f"{file}: {error.text}") from None
-    except OSError as error:
-        raise Malformed(f"{file} cannot be read: {error.strerror or 'it is no ordinary file'}.") from None

@@ -30,7 +30,8 @@ from messages.record_layout import VERSION
 from messages.sheets.cells import Calendar
 from messages.sheets.column_map import ColumnMap
 from messages.sheets.sheet import Column, Sheet
-from workers.cli.importing.batches import BATCH_BYTES, LIMITS, NOT_WHOLE, Origin, ReadBatch, SheetReader, naming
+from workers.cli.files import naming, reading
+from workers.cli.importing.batches import BATCH_BYTES, LIMITS, NOT_WHOLE, Origin, ReadBatch, SheetReader
 from workers.factory import now
 
 _BATCH_ROWS: Final = 2500
@@ -93,7 +94,7 @@ class FillReader:
         Raises:
             Malformed: it cannot be read, lacks a required column, or is no ASAP file that can be imported.
         """
-        with naming(file), file.open("rb") as stream, _asap_files(stream) as members:
+        with reading(file) as stream, naming(file), _asap_files(stream) as members:
             for member in members:
                 next(_records_in(member), None)
         if not members:
@@ -105,7 +106,7 @@ class FillReader:
         Raises:
             Malformed: the file is damaged. The batches before the damage have been yielded.
         """
-        with naming(file), file.open("rb") as stream:
+        with reading(file) as stream, naming(file):
             with _asap_files(stream) as members:
                 for member in members:
                     empty = ReadBatch(file / member.name.lstrip("/"), COLUMNS)

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import csv
-import os
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
+from tempfile import TemporaryFile
 
-from messages.errors import Malformed
 from messages.files.formulas import escaped, unescaped
+from workers.cli.files import explaining, writing
 from workers.cli.importing.batches import OWN_COLUMNS, Origin, ReadBatch
 
 
@@ -32,8 +31,8 @@ class RefusedRows:
         Raises:
             Malformed: no file can be created in it.
         """
-        if not self._folder.is_dir() or not os.access(self._folder, os.W_OK | os.X_OK):
-            raise Malformed(f"Refused rows cannot be written to {self._folder}. Name a folder with --refused-to.")
+        with explaining(f"{self._folder} (--refused-to)", "written"), TemporaryFile(dir=self._folder) as probe:
+            probe.write(b"x")  # A full disk may still have room for a name.
 
     def add(self, batch: ReadBatch, refused: Sequence[tuple[Origin, str]]) -> None:
         """Write some rows. They are in the file when this returns, so a killed import loses none.
@@ -44,7 +43,7 @@ class RefusedRows:
         if not refused:
             return
         header, rows = tuple(batch.header), []
-        with self._writing():
+        with explaining(self._folder, "written"):
             if header not in self._files:
                 self._files[header] = self._create()
                 # The last column is never empty, because Excel may drop empty cells at the end of a row.
@@ -55,7 +54,7 @@ class RefusedRows:
                 surplus = () if origin.is_whole else ("clear this cell",)
                 rows.append([str(origin.line), reason, *map(unescaped, origin.cells), batch.file.name, *surplus])
             # Excel reads UTF-8 only behind a byte order mark. Python writes it once, at the beginning.
-            with self._files[header].open("a", encoding="utf-8-sig", errors="replace", newline="") as file:
+            with writing(self._files[header], "a", encoding="utf-8-sig") as file:
                 csv.writer(file, quoting=csv.QUOTE_ALL).writerows(map(escaped, row) for row in rows)
 
     def _create(self) -> Path:
@@ -67,10 +66,3 @@ class RefusedRows:
                 continue
             return path
         raise AssertionError("count has no end")
-
-    @contextmanager
-    def _writing(self) -> Iterator[None]:
-        try:
-            yield
-        except OSError as error:
-            raise Malformed(f"Refused rows cannot be written to {self._folder}: {error.strerror}.") from None

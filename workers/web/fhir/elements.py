@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from datetime import date
+from datetime import date, datetime
 from typing import Annotated, Any, Final
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, TypeAdapter, ValidationError, model_validator
@@ -61,9 +61,16 @@ class Period(Resource):
     end: Text = ""
 
     def has(self, day: date) -> bool:
-        """Return whether the day is within the period."""
-        written, last = day.isoformat(), self.end[:10]
-        return self.start[:10] <= written and written[: len(last)] <= last
+        """Return whether the day is within the period. If it is a moment, its time zone also decides the days of the ends."""
+        written, last = day.isoformat()[:10], _day_of(self.end, day)
+        return _day_of(self.start, day) <= written and written[: len(last)] <= last
+
+
+def _day_of(text: str, here: date) -> str:
+    with suppress(ValueError, OverflowError):
+        if isinstance(here, datetime) and (moment := datetime.fromisoformat(text)).tzinfo:
+            text = moment.astimezone(here.tzinfo).isoformat()
+    return text[:10]
 
 
 class Name(Resource):

@@ -17,6 +17,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Mount, Route
 
+from handlers.policy import Policy
 from messages.errors import Malformed, PmpError
 from messages.files.archives import ArchiveLimits, only_file_of
 from messages.files.documents import plain_json
@@ -41,21 +42,25 @@ _CODES: Final = {
 """The type of the issue for each HTTP status. Others are ``invalid``."""
 
 
-def fhir(entrance: Entrance, store: Store, page: Callable[..., str] | None = None) -> Mount:
+def fhir(
+    entrance: Entrance, store: Store, page: Callable[..., str] | None = None, policy: Policy | None = None
+) -> Mount:
     """Return the addresses below ``/fhir``. The formal definition of the operation and its text name different ones.
 
     ``page`` returns the address of a page of the portal, if there is a portal.
     """
-    ask = partial(_history, entrance, store, page)
+    ask = partial(_history, entrance, store, page, policy)
     paths = ("/Patient/$pdmp-history", "/$pdmp-history")
     routes = [Route("/metadata", _metadata), *(Route(path, ask, methods=["POST"]) for path in paths)]
     return Mount("/fhir", Starlette(routes=routes, exception_handlers={PmpError: failed, HTTPException: failed}))
 
 
-async def _history(entrance: Entrance, store: Store, page: Callable[..., str] | None, request: Request) -> Response:
+async def _history(
+    entrance: Entrance, store: Store, page: Callable[..., str] | None, policy: Policy | None, request: Request
+) -> Response:
     """Ask the workers for a patient, and return their answer in FHIR."""
     await entrance.login(request)
-    question = read_question(await _json_body(request))
+    question = read_question(await _json_body(request), policy)
 
     async def find(tx: Transaction) -> list[Found]:
         return [await account_of(tx, user) for user in question.users]

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import UTC, date, datetime
+from datetime import date, datetime
 from typing import Annotated, Final, Literal, TypeVar
 
 from pydantic import Field, JsonValue, ValidationError
 from pydantic_core import to_json
 
+from handlers.policy import Policy
 from messages.errors import Invalid
 from messages.files.documents import not_json
 from messages.history import OTHER_NAMES_MAX, Animal, Criteria, Number, OtherName
@@ -59,7 +60,7 @@ class Person(Resource):
     @property
     def official_name(self) -> Name:
         """Return the name by which the person is known. Earlier names may also be there."""
-        return ranked(self.name, _today())[0]
+        return ranked(self.name, datetime.now(Policy().zone))[0]
 
     @property
     def is_animal(self) -> bool:
@@ -129,8 +130,8 @@ class Question:
     users: tuple[User, ...] = ()
 
 
-def read_question(body: bytes) -> Question:
-    """Return the question in a body.
+def read_question(body: bytes, policy: Policy | None = None) -> Question:
+    """Return the question in a body. The program's day decides which names and addresses are current.
 
     Raises:
         Malformed: it is not JSON.
@@ -150,7 +151,7 @@ def read_question(body: bytes) -> Question:
 
     patient = resource(Person, "patient")
     owner = resource(Person, "animal-owner") if "animal-owner" in resources else None
-    criteria, other_names, animal = _wanted(patient, owner, _today())
+    criteria, other_names, animal = _wanted(patient, owner, datetime.now((policy or Policy()).zone))
     request_id = next((one.text for one in parameters if one.name == "request-id"), None)
     choice = to_json({"request-id": request_id, "person": chosen})
     roles = (_PRACTITIONER, _DELEGATE) if _DELEGATE in resources else (_PRACTITIONER,)
@@ -165,10 +166,6 @@ def read_question(body: bytes) -> Question:
         other_names,
         users,
     )
-
-
-def _today() -> date:
-    return datetime.now(UTC).date()
 
 
 def _wanted(

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import json
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from typing import Any
 
 import pytest
+import time_machine
 from fhir.resources.R4B.parameters import Parameters
 from pydantic import BaseModel
 from starlette.requests import Request
 
+from handlers.policy import Policy
 from messages.answer import Answer
 from messages.errors import Permanent
 from messages.history import Animal, Criteria
@@ -283,6 +285,32 @@ def test_a_question_names_patient_practitioner_and_delegate() -> None:
     found = read_question(delegate)
     assert (found.practitioner.value, found.delegate and found.delegate.value) == ("1234567893", "REG-2")
     assert read_question(question("animal-owner", name=[{"family": "Owner"}])).patient.last_name == "Owner"
+
+
+@pytest.mark.parametrize(
+    ("zone", "now"), [("America/New_York", "2026-06-15T23:30-04:00"), ("Pacific/Guam", "2026-06-15T00:30+10:00")]
+)
+@pytest.mark.parametrize(
+    ("period", "is_current"),
+    [
+        ({"start": "2026-06-15", "end": "2026-06-15"}, True),
+        ({"end": "2026-06-14"}, False),
+        ({"start": "2026-06-16"}, False),
+        ({"start": "2026-06-14T14:20:00Z", "end": "2026-06-16T03:20:00Z"}, True),
+        ({"start": "2026-06-16T04:00:00Z"}, False),
+        ({"start": "0001-01-01T00:00:00+14:00", "end": "2026"}, True),
+    ],
+)
+def test_an_address_is_current_on_the_programs_day(zone, now, period, is_current):
+    body = question("patient", address=[{"postalCode": "06103", "period": period}])
+    with time_machine.travel(datetime.fromisoformat(now).timestamp()):
+        assert read_question(body, Policy(time_zone=zone)).patient.zip == ("06103" if is_current else None)
+
+
+def test_an_address_that_was_entered_this_evening_is_current():
+    body = question("patient", address=[{"postalCode": "06103", "period": {"start": "2026-06-16T03:20:00Z"}}])
+    with time_machine.travel(datetime.fromisoformat("2026-06-15T23:30-04:00").timestamp()):
+        assert read_question(body).patient.zip == "06103"
 
 
 def test_an_animal_is_searched_under_its_owner():

@@ -1,0 +1,90 @@
+"""Unpack gzip as ``gzip -d`` does: a series of members (RFC 1952, 2.2), which only zero bytes may follow.
+
+Python's ``gzip`` reads padding and names byte by byte, and needs many seconds for a body that is full of them.
+"""
+
+from __future__ import annotations
+
+import io
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import chain
+from typing import IO, Any, Final
+
+from messages.errors import Malformed
+
+GZIP_START: Final = b"\x1f\x8b"
+_PACKED_STEP_BYTES: Final = 64 * 1024  # zlib copies the rest of a step after each member
+_STEP_BYTES: Final = 1024 * 1024  # in one call, zlib would need twice the memory of the result
+
+
+def gunzip(packed: bytes, bytes_max: int) -> bytes:
+    """Return the content. Of a longer one than ``bytes_max``, return only a beginning that is longer, too.
+
+    Raises:
+        Malformed: it is not gzip.
+    """
+    content = io.BytesIO()
+    for block in _blocks(io.BytesIO(packed), min(bytes_max + 1, _STEP_BYTES)):
+        content.write(block)
+        if content.tell() > bytes_max:
+            break
+    return content.getvalue()
+
+
+class GunzipStream(io.RawIOBase):
+    """The content of a seekable gzip file, with the errors of ``gunzip``. Seeking backward unpacks it again."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self._rewind()
+
+    def _rewind(self) -> None:
+        self._file.seek(0)
+        self._blocks, self._block, self._position = _blocks(self._file, _STEP_BYTES), memoryview(b""), 0
+
+    def _take(self, size: int) -> memoryview:
+        block = self._block or memoryview(next(self._blocks, b""))
+        taken, self._block = block[:size], block[size:]
+        self._position += len(taken)
+        return taken
+
+    def readable(self) -> bool:
+        """Implement ``IOBase.readable``."""
+        return True
+
+    seekable = readable
+
+    def readinto(self, buffer: Any) -> int:
+        """Implement ``RawIOBase.readinto``."""
+        taken = self._take(len(buffer))
+        buffer[: len(taken)] = taken
+        return len(taken)
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
+        """Implement ``IOBase.seek``."""
+        while whence == io.SEEK_END and self._take(_STEP_BYTES):
+            pass
+        target = offset if whence == io.SEEK_SET else self._position + offset
+        if target < self._position:
+            self._rewind()
+        while self._position < target and self._take(target - self._position):
+            pass
+        return self._position
+
+
+def _blocks(file: IO[bytes], step_bytes: int) -> Iterator[bytes]:
+    steps, packed, member = iter(lambda: file.read(_PACKED_STEP_BYTES), b""), b"", zlib.decompressobj(wbits=31)
+    with suppress(zlib.error):  # then the member has no end
+        while packed := packed or next(steps, b""):
+            if member.eof:
+                if packed[0] == 0 and not any(step.strip(b"\0") for step in chain([packed], steps)):
+                    return
+                member = zlib.decompressobj(wbits=31)
+            if block := member.decompress(packed, step_bytes):
+                yield block
+            packed = member.unused_data if member.eof else member.unconsumed_tail
+    if not member.eof:
+        text = "The gzip data is incomplete or damaged, or other data follows it. Pack or copy it again."
+        raise Malformed(text, field="body", code="not_gzip")

@@ -1,0 +1,31 @@
+"""`pmp history` asks up to the program's own day, whatever the day is in UTC."""
+
+from contextlib import nullcontext
+from datetime import date, datetime
+
+import pytest
+import time_machine
+
+from messages.answer import Answer
+from workers.cli import history
+from workers.history_client import HistoryClient, NotAnswered
+
+
+@pytest.mark.parametrize("command", ["--last Example --first Robin --born 1980-01-31", "fills"])
+@pytest.mark.parametrize(
+    ("zone", "now"), [("America/New_York", "2026-06-15T23:30-04:00"), ("Pacific/Guam", "2026-06-15T00:30+10:00")]
+)
+def test_a_period_without_an_end_ends_on_the_programs_day(site, pmp, monkeypatch, command, zone, now):
+    asked = []
+
+    async def ask(*_, period, **__):
+        asked.append(period.to_on)
+        raise NotAnswered(Answer(status="refused", message_id="m", kind="history.requested"))
+
+    monkeypatch.setenv("PMP_PROGRAMME__TIME_ZONE", zone)
+    monkeypatch.setenv("PMP_AMQP_URL", "amqps://unused.invalid/")
+    monkeypatch.setattr(history, "Publisher", lambda *_, **__: nullcontext())
+    monkeypatch.setattr(HistoryClient, "ask", ask)
+    with time_machine.travel(datetime.fromisoformat(now).timestamp()):
+        pmp("history", *command.split(), "--as", "doctor", "--from-on", "2026-06-01")
+    assert asked == [date(2026, 6, 15)]
