@@ -22,6 +22,7 @@ from workers.cli.watched_folder import WatchedFolder
 from workers.web.entrance import Entrance
 
 KIND = "dispensation.file_submitted"
+DRUGS = b"ndc,name,schedule,class,monitoring,for_animals\n0406-0512-01,Example tablets,II,opioid,any_supply,no\n"
 EMPTY = gzip.compress(b"")
 MEBIBYTE = gzip.compress(b" " * 2**20)
 
@@ -105,7 +106,7 @@ class Ways:
     async def sftp(self, file):
         broker, before = sftp.Broker(), self.fills()
         broker.publish_body = self.publisher.publish_body
-        async with sftp.served(self.folder / "spool", broker) as server, server.client() as client:
+        async with sftp.served(self.folder / "spool", broker, bytes_max=2**30) as server, server.client() as client:
             await sftp.put(client, "CT/a.gz", file.read_bytes())
         return self.fills() > before
 
@@ -127,7 +128,7 @@ class Ways:
         return verdicts
 
     async def drugs_load(self, pack):
-        (file := self.folder / "drugs.gz").write_bytes(pack(b"ndc,name,schedule\n0406-0512-01,Example tablets,II\n"))
+        (file := self.folder / "drugs.gz").write_bytes(pack(DRUGS))
         return await self.pmp("drugs", "load", file, "--dry-run")
 
 
@@ -161,3 +162,10 @@ async def test_later_members_count_for_the_checks_and_limits_of_a_report(ways, m
     """An import has checks and limits of its own."""
     verdicts = await ways.verdicts(lambda content: gzip.compress(content) + more, SENDING)
     assert verdicts == dict.fromkeys(verdicts, False)
+
+
+async def test_a_check_without_a_login_keeps_its_limit_if_the_content_is_gzip(portal):
+    app = Entrance("", portal.store, portal.processor.programme, Limits()).app()
+    async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app), base_url="http://pmp") as client:
+        reply = await client.post(f"/messages/{KIND}?check", content=MEBIBYTE * 2, headers={"content-type": ASAP})
+    assert "more than 1,000,000 bytes" in reply.text

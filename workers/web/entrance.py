@@ -147,7 +147,8 @@ class Entrance:
         message = decode(envelope, replace(self._limits, file_unpacked_bytes_max=_UNPACKED_CHECK_BYTES_MAX))
         if isinstance(message, DispensationFileSubmitted):
             rules = file_rules(self._programme.policy, datetime.now(UTC))
-            return check_file(message.body, rules).as_json()
+            bytes_max = min(rules.body_bytes_max, _UNPACKED_CHECK_BYTES_MAX)  # the content may be an archive, too
+            return check_file(message.body, replace(rules, body_bytes_max=bytes_max)).as_json()
         return {"status": "accepted", "kind": envelope.kind, "text": "The fields are correct. Nothing was sent."}
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 
 from handlers.history import duplicates
+from handlers.history.proposals import _supplies
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.policy import Policy
 from handlers.reviews.patient_identity import Person, part_of, patient_key
 from messages.history_report import Proposal
 from messages.patient import (
@@ -173,3 +175,17 @@ async def test_persons_told_apart_are_compared_with_others_again(office: Office)
     assert {one for proposal in after for one in proposal.patient_ids} == {
         other, *(shared + part_of(shared, zip_code) for zip_code in ("06103", "06510")),
     }  # fmt: skip
+
+
+async def test_the_recent_fills_of_a_very_long_history_count_from_the_programs_day(monkeypatch):
+    first_days = []
+
+    async def too_many(*_, from_on, **__):
+        first_days.append(from_on)
+        raise Refuse("too_many_fills", "There are too many.")
+
+    monkeypatch.setattr("handlers.history.proposals.dispensed_to", too_many)
+    for now in ("2026-06-15T16:00Z", "2026-06-16T03:30Z"):  # noon and 23:30 of one day in Connecticut
+        with pytest.raises(Refuse):
+            await _supplies(None, set(), Policy(), datetime.fromisoformat(now))
+    assert first_days[:2] == first_days[2:]

@@ -92,7 +92,8 @@ async def _json_body(request: Request) -> bytes:
     if request.headers.get("content-encoding", "").strip().lower() not in ("", "identity", "utf-8", "gzip"):
         text = "The content encoding is neither empty nor gzip."
         raise Malformed(text, field="content_encoding", code="wrong_content_encoding")
-    body = plain_json(only_file_of(await read_body(request, _BODY_BYTES_MAX), ArchiveLimits(_BODY_BYTES_MAX)))
+    sent = await read_body(request, _BODY_BYTES_MAX)
+    body = plain_json(await asyncio.to_thread(only_file_of, sent, ArchiveLimits(_BODY_BYTES_MAX)))
     if body.lstrip().startswith(b"<"):
         text = "XML is not supported. Send application/fhir+json."
         raise Malformed(text, field="content_type", code="wrong_content_type")
