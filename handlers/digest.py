@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from dataclasses import astuple, dataclass
+from dataclasses import asdict, dataclass, field
 from datetime import date, datetime, timedelta
 from functools import cache
 from typing import TypeVar
 
 from handlers.context import Context
 from handlers.registry import feature_modules
+from messages.earlier_digest import fields_of_row
 from store.operations import digest_sections
 
 ROWS_MAX = 50
@@ -23,15 +24,38 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
+class Entry:
+    """A row as data. ``reference`` is the id that it is about. ``by`` is a user's id, for which the text says ``{by}``."""
+
+    text: str
+    reference: str = ""
+    by: str = ""
+    separator: str = ","
+
+    def text_with(self, user: str) -> str:
+        """Return the text, with this name or id for its user."""
+        return self.text.replace("{by}", user, 1) if self.by else self.text
+
+    def sentence(self, user: str | None = None) -> str:
+        """Return the row as one line that begins with its reference."""
+        return f"{self.separator} ".join(filter(None, (self.reference, self.text_with(user or self.by))))
+
+
+@dataclass(frozen=True, slots=True)
 class Rows:
     """The first rows of a section, the number of things that wait, and the number of rows that are left out.
 
-    If no section has a number, the e-mail is not sent.
+    If no section has a number, the e-mail is not sent. ``rows`` has the sentences of ``entries``.
     """
 
     rows: tuple[str, ...] = ()
     number: int = 0
     left_out: int = 0
+    entries: tuple[Entry, ...] = field(default=(), compare=False)
+
+    def __post_init__(self) -> None:
+        if not self.entries:
+            object.__setattr__(self, "entries", tuple(map(_entry, self.rows)))
 
 
 @dataclass(slots=True, kw_only=True)
@@ -75,13 +99,13 @@ class Section:
     to_do: str
     find: Find
     page: str
-    """The page that a row opens (``notifier.pages``). Then each row begins with the id of its page and a comma or colon."""
+    """The page that a row opens (``notifier.pages``). The ``reference`` of a row is its id there."""
     needs_you: bool
     """Whether the administrators must do something. The subject of the e-mail counts only these sections."""
     is_listed: bool = True
     """Whether the list ``today`` has the section too."""
     about: str = ""
-    """What the id at the start of each row names, if the section has no page that says so."""
+    """What the ``reference`` of each row names, if the section has no page that says so."""
     is_slow: IsSlow | None = None
     """Return whether the rows take too long for a page. The list ``today`` then shows those of the last e-mail."""
 
@@ -118,7 +142,11 @@ def sections() -> tuple[Section, ...]:
 
 async def keep_rows(context: Context, section: Section, found: Rows) -> None:
     """Store what a section has found today."""
-    await digest_sections.keep(context.tx, section.place, context.today, json.dumps(astuple(found)))
+    # The sentences are the keys, so that 0.4.0 reads them as its list after a rollback.
+    rows = {entry.sentence(): asdict(entry) for entry in found.entries}
+    await digest_sections.keep(
+        context.tx, section.place, context.today, json.dumps([rows, found.number, found.left_out])
+    )
 
 
 async def kept_rows(context: Context, section: Section) -> tuple[date, Rows] | None:
@@ -127,18 +155,28 @@ async def kept_rows(context: Context, section: Section) -> tuple[date, Rows] | N
     if kept is None:
         return None
     rows, number, left_out = json.loads(kept[1])
-    return kept[0], Rows(tuple(rows), number, left_out)
+    entries = [Entry(**fields) for fields in rows.values()] if isinstance(rows, dict) else rows
+    return kept[0], _rows(entries, number, left_out)
 
 
-def first_rows(rows: Sequence[str], number: int | None = None) -> Rows:
+def first_rows(rows: Sequence[Entry | str], number: int | None = None) -> Rows:
     """Return the first rows. ``number`` is the number of things that wait, if a row stands for several."""
-    return Rows(tuple(rows[:ROWS_MAX]), len(rows) if number is None else number, max(len(rows) - ROWS_MAX, 0))
+    return _rows(rows[:ROWS_MAX], len(rows) if number is None else number, max(len(rows) - ROWS_MAX, 0))
 
 
-async def rows_of(pages: AsyncIterator[Sequence[T]], write: Callable[[T], str]) -> Rows:
-    """Return the first rows of a query that yields pages. ``write`` makes the text of a row."""
-    rows, number = list[str](), 0
+async def rows_of(pages: AsyncIterator[Sequence[T]], write: Callable[[T], Entry | str]) -> Rows:
+    """Return the first rows of a query that yields pages. ``write`` makes a row."""
+    rows, number = list[Entry | str](), 0
     async for page in pages:
         number += len(page)
         rows += [write(one) for one in page[: ROWS_MAX - len(rows)]]
-    return Rows(tuple(rows), number, number - len(rows))
+    return _rows(rows, number, number - len(rows))
+
+
+def _rows(rows: Sequence[Entry | str], number: int, left_out: int) -> Rows:
+    entries = tuple(map(_entry, rows))
+    return Rows(tuple(entry.sentence() for entry in entries), number, left_out, entries)
+
+
+def _entry(row: Entry | str) -> Entry:
+    return Entry(**fields_of_row(row)) if isinstance(row, str) else row

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from messages.answer import status_of
+from messages.earlier_digest import fields_of_row
 
 Facts = Mapping[str, Any]
 
@@ -26,11 +27,21 @@ _RETIRED: Mapping[str, tuple[str, ...]] = {
 
 def in_present_form(notice: str, facts: Facts) -> Facts:
     """Return the facts as the notice declares them today. Facts of today stay as they are."""
+    if notice == "administrators.digest" and isinstance(facts.get("sections"), list | tuple):
+        facts = {**facts, "sections": [_with_ids(section) for section in facts["sections"]]}
     if notice in _DERIVED:
         added, derive = _DERIVED[notice]
         if facts.keys().isdisjoint(added):
             facts = {**derive(facts), **facts}
     return {name: value for name, value in facts.items() if name not in _RETIRED.get(notice, ())}
+
+
+def _with_ids(section: object) -> object:
+    """Return a section of the digest with the ids of its rows. A wrong shape stays, for the check of the facts to name it."""
+    if not isinstance(section, Mapping) or "ids" in section or not isinstance(section.get("rows"), list | tuple):
+        return section
+    rows = [fields_of_row(str(row)) for row in section["rows"]]
+    return {**section, "ids": [[row["reference"], row["by"]] for row in rows]}
 
 
 def _renewal_page(facts: Facts) -> Facts:

@@ -154,9 +154,14 @@ def is_quotable(reference: str) -> bool:
     return _RANDOM_ID.fullmatch(reference) is None
 
 
+def short_id(reference: str) -> str:
+    """Return an id with only the beginning of its random part."""
+    return _RANDOM_ID.sub(r"\1", reference)
+
+
 def listed(row: str, noun: str = "") -> str:
-    """Return a row of the daily e-mail: say what its id names, and show only the beginning of a random id."""
-    row = _RANDOM_ID.sub(r"\1", row)
+    """Return a row of the daily e-mail with short ids and its noun. Only sites' copies of earlier templates use this."""
+    row = short_id(row)
     return f"{noun} {row}" if noun and not re.fullmatch(r"and \d+ more", row) else row
 
 

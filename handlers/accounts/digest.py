@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from handlers.accounts.states import CREDENTIALS
-from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
 from store.accounts import credentials, suspensions
+
+_entry = partial(Entry, separator=":")
 
 
 @digest_section(40, "Accounts that may no longer qualify", "Decide if each account stays open.", page="admin_account")
@@ -12,7 +16,7 @@ async def eligibility_reports(context: DigestContext) -> Rows:
     """Return reported changes that may end an account's eligibility, oldest first (rule 22)."""
     return await rows_of(
         suspensions.open_eligibility_reports(context.tx),
-        lambda one: f"{one.account_id}: {one.why.replace('_', ' ')}, reported {context.ago(one.reported_at)}",
+        lambda one: _entry(f"{one.why.replace('_', ' ')}, reported {context.ago(one.reported_at)}", one.account_id),
     )
 
 
@@ -26,7 +30,7 @@ async def eligibility_reports(context: DigestContext) -> Rows:
 async def expired_credentials(context: DigestContext) -> Rows:
     """Return accounts that were suspended since the last digest because of a credential, and still are (rule 21)."""
     pages = credentials.suspended_since(context.tx, context.since_last[0])
-    return await rows_of(pages, lambda one: f"{one.account_id}: {CREDENTIALS[one.cause.removeprefix('credential:')]}")
+    return await rows_of(pages, lambda one: _entry(CREDENTIALS[one.cause.removeprefix("credential:")], one.account_id))
 
 
 @digest_section(
@@ -37,10 +41,8 @@ async def expired_credentials(context: DigestContext) -> Rows:
 )
 async def unregistered_holders(context: DigestContext) -> Rows:
     """Return the holders of valid CSP registrations who have no account, each with the name in the roster (rule 5)."""
-    return await rows_of(
-        credentials.unregistered_holders(context.tx, context.today),
-        lambda one: f"{one.number}: {one.name}" if one.name else one.number,
-    )
+    pages = credentials.unregistered_holders(context.tx, context.today)
+    return await rows_of(pages, lambda holder: _entry(holder.name or "", holder.number))
 
 
 @digest_section(
@@ -53,7 +55,7 @@ async def unregistered_holders(context: DigestContext) -> Rows:
 async def changes_reported(context: DigestContext) -> Rows:
     """Return who changed which parts of their profile since the last digest, without the values (rules 22, 27)."""
     changed = await suspensions.reported_changes(context.tx, *context.since_last)
-    return first_rows([f"{account_id}: {_change(fields)}" for account_id, fields in changed.items()])
+    return first_rows([_entry(_change(fields), account_id) for account_id, fields in changed.items()])
 
 
 def _change(fields: list[str]) -> str:

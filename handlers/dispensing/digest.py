@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from handlers.dates import counted, day_text
-from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
 from handlers.dispensing.deadlines import Overdue, listed_to_administrators
 from handlers.dispensing.unknown_drugs import unknown_drugs
 from store.dispensing import submissions
@@ -33,9 +33,10 @@ async def errors_uncorrected(context: DigestContext) -> Rows:
     pages = submissions.uncorrected(context.tx, reported_from=first, reported_to=last)
     return await rows_of(
         pages,
-        lambda one: (
-            f"{one.dispenser or 'several pharmacies'}, sent by {one.sender}, file {one.file_name or one.transaction_control}: "
-            f"{one.errors} to correct since {day_text(one.reported_on)}"
+        lambda one: Entry(
+            f"{one.dispenser or 'several pharmacies'}, sent by {{by}}, file {one.file_name or one.transaction_control}: "
+            f"{one.errors} to correct since {day_text(one.reported_on)}",
+            by=one.sender,
         ),
     )
 
@@ -45,7 +46,7 @@ async def reports_to_nobody(context: DigestContext) -> Rows:
     """Return the senders that have no address, and whose dispensers have none either (rule 47)."""
     since, until = context.since_last
     senders = await submissions.told_nobody(context.tx, since=since, until=until)
-    return first_rows([f"{sender}: {files} {'file' if files == 1 else 'files'}" for sender, files in senders])
+    return first_rows([Entry(f"{sender}: {files} {'file' if files == 1 else 'files'}") for sender, files in senders])
 
 
 @digest_section(
@@ -60,11 +61,10 @@ async def drugs_unknown(context: DigestContext) -> Rows:
     found = await unknown_drugs(context.tx, received_from=context.last_on or last, received_to=last)
     if not found.fills:
         return Rows()
-    return first_rows(
-        [f"{counted(found.fills, 'fill')} with {counted(len(found.products), 'unknown code')}"], found.fills
-    )
+    text = f"{counted(found.fills, 'fill')} with {counted(len(found.products), 'unknown code')}"
+    return first_rows([Entry(text)], found.fills)
 
 
-def _overdue(one: Overdue) -> str:
+def _overdue(one: Overdue) -> Entry:
     contact = ", ".join(filter(None, (one.contact_phone, one.contact_email)))
-    return f"{one.name} ({one.dispenser}), {contact}: report due on {day_text(one.due_on)}"
+    return Entry(f"{one.name} ({one.dispenser}), {contact}: report due on {day_text(one.due_on)}")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from handlers.dates import day_text
-from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
 from store.help_desk import conduct, ticket_targets, tickets
 
 
@@ -13,8 +13,8 @@ async def tickets_past_target(context: DigestContext) -> Rows:
     pages = ticket_targets.missed(context.tx, context.policy.day_begins(context.today))
     return await rows_of(
         pages,
-        lambda one: (
-            f"{one.number}, {one.category}: {one.what} was due on {day_text(context.policy.local_date(one.due_at))}"
+        lambda one: Entry(
+            f"{one.category}: {one.what} was due on {day_text(context.policy.local_date(one.due_at))}", one.number
         ),
     )
 
@@ -30,7 +30,7 @@ async def tickets_opened(context: DigestContext) -> Rows:
     """Return the new medium and low tickets. There was no e-mail about them (rule 74)."""
     since, until = context.since_last
     opened = await tickets.opened_since(context.tx, since, until)
-    return first_rows([f"{number}, {category}" for number, category in opened])
+    return first_rows([Entry(category, number) for number, category in opened])
 
 
 @digest_section(20, "Open misconduct reports", "Read each one. Refer it, or record the outcome.", page="admin_conduct")
@@ -38,5 +38,5 @@ async def conduct_open(context: DigestContext) -> Rows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
     return await rows_of(
         conduct.open_cases(context.tx),
-        lambda one: f"{one.reference}, {one.state}, reported {context.ago(one.reported_at)}",
+        lambda one: Entry(f"{one.state}, reported {context.ago(one.reported_at)}", one.reference),
     )

@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
-from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
 from handlers.history.treating import Treating, has_many_looks, untreated_patients
 from handlers.names import name_words
 from messages.history import Criteria
@@ -25,7 +25,7 @@ async def requests_waiting(context: DigestContext) -> Rows:
     """Return the investigators' requests that wait for a decision (rule 96)."""
     return await rows_of(
         requests.waiting(context.tx),
-        lambda one: f"{one.request_id}, by {one.requester_id}, asked {context.ago(one.asked_at)}",
+        lambda one: Entry(f"by {{by}}, asked {context.ago(one.asked_at)}", one.request_id, by=one.requester_id),
     )
 
 
@@ -33,7 +33,7 @@ async def requests_waiting(context: DigestContext) -> Rows:
 async def mixes_reported(context: DigestContext) -> Rows:
     """Return the reports in which a user saw two people, until an administrator decides."""
     return await rows_of(
-        proposals.mixes(context.tx), lambda one: f"proposal {one.no}, reported {context.ago(one.found_at)}"
+        proposals.mixes(context.tx), lambda one: Entry(f"proposal {one.no}, reported {context.ago(one.found_at)}")
     )
 
 
@@ -41,7 +41,7 @@ async def mixes_reported(context: DigestContext) -> Rows:
 async def duplicates_found(context: DigestContext) -> Rows:
     """Return how many proposals are new since the last digest, and how many wait (rule 117)."""
     waiting, new = await proposals.counts(context.tx, *context.since_last)
-    return first_rows([f"{new:,} new, {waiting:,} waiting"] if new else [], new)
+    return first_rows([Entry(f"{new:,} new, {waiting:,} waiting")] if new else [], new)
 
 
 @digest_section(
@@ -64,7 +64,7 @@ async def unusual_use(context: DigestContext) -> Rows:
             if one.requester_id not in active:
                 active[one.requester_id] = await accounts.get(context.tx, one.requester_id)
             account = active[one.requester_id]
-            if account is None or account.role == "Admin":
+            if account is None or ((role := context.programme.roles.find(account.role)) and role.is_admin):
                 continue
             is_treated = any(look in treated for look in one.looks)
             if pattern := await _same_name(context, one, account, is_treated=is_treated):
@@ -78,7 +78,7 @@ async def unusual_use(context: DigestContext) -> Rows:
     for user, number in await untreated_patients(context, treating) if active else ():
         if user in active:
             patterns[user, "no treatment"] = number
-    rows = [f"{user}, {pattern}, {_times(number)}" for (user, pattern), number in sorted(patterns.items())]
+    rows = [Entry(f"{pattern}, {_times(number)}", user) for (user, pattern), number in sorted(patterns.items())]
     return first_rows(rows)
 
 

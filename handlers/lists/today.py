@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dates import day_text
-from handlers.digest import DigestContext, Rows, Section, kept_rows, sections
+from handlers.digest import DigestContext, Entry, Rows, Section, first_rows, kept_rows, sections
 from handlers.lists import owners
 from handlers.lists.reading import computed
 from messages.lists.today import TodayRow, TodaySection
@@ -18,8 +17,6 @@ from store.help_desk import tickets
 from store.operations import sweep_runs
 from store.registration import registrations
 
-_BEGINS_WITH_ID: Final = re.compile(r"(\S+)[,:] (.*)")
-_BY_USER: Final = re.compile(r"\bby ([^\s,]+)")
 _ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_registration"})
 
 
@@ -40,7 +37,7 @@ async def today(context: AnyContext, _: Sequence[Row]) -> Sequence[TodaySection]
                     needs_you=section.needs_you,
                     number=found.number,
                     page=section.page or None,
-                    rows=tuple([await _row(tx, text, section) for text in found.rows]),
+                    rows=tuple([await _row(tx, entry, section) for entry in found.entries]),
                     left_out=found.left_out,
                 )
             )
@@ -53,28 +50,28 @@ async def _found(digest: DigestContext, section: Section) -> tuple[Rows, str]:
         return await section.find(digest), section.to_do
     kept = await kept_rows(digest, section)
     if kept is None:
-        return Rows(("Not checked yet.",)), "This is checked once a day, for the daily e-mail."
+        return first_rows([Entry("Not checked yet.")], 0), "This is checked once a day, for the daily e-mail."
     checked_on, found = kept
     checked = f"This is checked once a day, last on {day_text(checked_on)}."
-    return (found, f"{section.to_do} {checked}") if found.rows else (Rows(("Nothing was found then.",)), checked)
+    nothing = first_rows([Entry("Nothing was found then.")], 0)
+    return (found, f"{section.to_do} {checked}") if found.rows else (nothing, checked)
 
 
-async def _row(tx: Transaction, text: str, section: Section) -> TodayRow:
+async def _row(tx: Transaction, entry: Entry, section: Section) -> TodayRow:
     """Return a row with names in place of ids. The e-mail has only the ids (rule 27)."""
-    if (by := _BY_USER.search(text)) and (name := await _name(tx, by[1])):
-        text = text[: by.start(1)] + name + text[by.end(1) :]
-    parts = _BEGINS_WITH_ID.fullmatch(text)
-    if parts and section.page:
-        return TodayRow(text=parts[2], reference=parts[1], name=await _called(tx, parts[1], section.page))
-    if parts and section.about == "Alert":
-        return TodayRow(text=parts[2], reference=parts[1], name="Alert", about="alert")
-    if parts and section.about == "Prescriber":
-        holders = [one for one in await numbers.holders(tx, parts[1]) if one.is_open]
+    user = (entry.by and await _name(tx, entry.by)) or entry.by
+    reference, text, sentence = entry.reference, entry.text_with(user), entry.sentence(user)
+    if reference and section.page:
+        return TodayRow(text=text, reference=reference, name=await _called(tx, reference, section.page))
+    if reference and section.about == "Alert":
+        return TodayRow(text=text, reference=reference, name="Alert", about="alert")
+    if reference and section.about == "Prescriber":
+        holders = [one for one in await numbers.holders(tx, reference) if one.is_open]
         if len(holders) == 1:
             name = await _name(tx, holders[0].registration_id)
-            return TodayRow(text=parts[2], reference=holders[0].registration_id, name=name, about="account")
-        text += "; no single account has this number"
-    return TodayRow(text=f"{section.about} {text}".lstrip())
+            return TodayRow(text=text, reference=holders[0].registration_id, name=name, about="account")
+        sentence += "; no single account has this number"
+    return TodayRow(text=f"{section.about} {sentence}".lstrip())
 
 
 async def _called(tx: Transaction, reference: str, page: str) -> str | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from handlers.digest import DigestContext, Rows, digest_section, first_rows
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows
 from store.messaging import bounces
 from store.operations import audit, failures, overview
 from store.operations.failures import Failure
@@ -33,15 +33,15 @@ async def mails_not_left(context: DigestContext) -> Rows:
 async def addresses_marked(context: DigestContext) -> Rows:
     """Return how many addresses get no e-mail any more. An address is personal, so it is not listed (rule 27)."""
     number = await bounces.count_marked(context.tx)
-    return first_rows([f"{number} bounced"], number) if number else Rows()
+    return first_rows([Entry(f"{number} bounced")], number) if number else Rows()
 
 
-def _cause(cause: Cause, context: DigestContext) -> str:
-    return f"{cause.count} of {cause.kind}: {cause.code}, the oldest {_age(cause, context)}"
+def _cause(cause: Cause, context: DigestContext) -> Entry:
+    return Entry(f"{cause.count} of {cause.kind}: {cause.code}, the oldest {_age(cause, context)}")
 
 
-def _mails(one: OutboxCount, context: DigestContext) -> str:
-    return f"{one.count} {one.state}, the oldest {_age(one, context)}"
+def _mails(one: OutboxCount, context: DigestContext) -> Entry:
+    return Entry(f"{one.count} {one.state}, the oldest {_age(one, context)}")
 
 
 def _age(one: Cause | OutboxCount, context: DigestContext) -> str:
@@ -55,9 +55,9 @@ async def failing(context: DigestContext) -> Rows:
     return first_rows([_failure(one, context) for one in found])
 
 
-def _failure(one: Failure, context: DigestContext) -> str:
+def _failure(one: Failure, context: DigestContext) -> Entry:
     since = context.policy.local_date(one.since_at).isoformat()
-    return f"{one.part}: {one.error}, {one.failures} times since {since}"
+    return Entry(f"{one.part}: {one.error}, {one.failures} times since {since}")
 
 
 @digest_section(
@@ -71,4 +71,4 @@ async def audit_heads(context: DigestContext) -> Rows:
     """Return the last hashes of the audit trail. On Mondays they are sent even if nothing waits."""
     heads = await audit.heads(context.tx)
     is_monday = context.today.isoweekday() == 1
-    return first_rows([audit.as_short_text(heads)], len(heads) if is_monday else 0) if heads else Rows()
+    return first_rows([Entry(audit.as_short_text(heads))], len(heads) if is_monday else 0) if heads else Rows()

@@ -35,8 +35,9 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
             more = [f"and {found.left_out} more"] if found.left_out else []
             rows: list[JsonValue] = [*found.rows, *more]
             title = f"{section.title} ({found.number})" if found.number else section.title
+            ids: list[JsonValue] = [[entry.reference, entry.by] for entry in found.entries]
             part: dict[str, JsonValue] = {"title": title, "to_do": section.to_do, "page": section.page or None}
-            parts.append(part | {"rows": rows} | ({"about": section.about} if section.about else {}))
+            parts.append(part | {"rows": rows, "ids": ids} | ({"about": section.about} if section.about else {}))
             to_do += found.number if section.needs_you else 0
     if waiting:
         facts: dict[str, JsonValue] = {"date": today.isoformat(), "to_do": to_do, "sections": parts}

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
 from handlers.dates import day_text
-from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
 from handlers.registration.states import Lateness, lateness
 from store.accounts import numbers
 from store.registration import agencies, registrations
@@ -18,10 +18,10 @@ _WAITS_FOR = {"administrator": "", "authorisation": ", for the programme manager
 async def _waiting(how_late: Lateness, context: DigestContext) -> Rows:
     """Return the registrations that wait for a decision, longest first (rule 11)."""
 
-    def write(one: WaitingRegistration) -> str:
+    def write(one: WaitingRegistration) -> Entry:
         days = context.days_since(one.since)
         waiting = "waiting since today" if days == "today" else f"waiting {days}"
-        return f"{one.registration_id}, {one.role}, {waiting}{_WAITS_FOR[one.state]}"
+        return Entry(f"{one.role}, {waiting}{_WAITS_FOR[one.state]}", one.registration_id)
 
     return await rows_of(_only(how_late, context), write)
 
@@ -52,7 +52,7 @@ async def delisted_accounts(context: DigestContext) -> Rows:
     """Return the accounts whose users are not on their agency's new list (rule 8)."""
     return await rows_of(
         agencies.delisted_accounts(context.tx),
-        lambda one: f"{one.account_id}, {one.agency}, not on the list of {day_text(one.dropped_on)}",
+        lambda one: Entry(f"{one.agency}, not on the list of {day_text(one.dropped_on)}", one.account_id),
     )
 
 
@@ -66,7 +66,7 @@ async def shared_numbers(context: DigestContext) -> Rows:
     """Return the accounts that got one number before new forms were compared (rules 3, 102)."""
     groups = [await numbers.rivals(context.tx, number) for number in await numbers.repeated(context.tx)]
     rows = (
-        f"{one.registration_id}: {one.state}, number also used by {other.registration_id}"
+        Entry(f"{one.state}, number also used by {{by}}", one.registration_id, by=other.registration_id, separator=":")
         for group in groups
         for one, other in zip(group, group[1:] + group[:1], strict=True)
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.digest import DigestContext, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
 from store.reviews import alerts, reviews, treatments
 
 _MISSED_DAYS = 30
@@ -15,7 +15,7 @@ async def alerts_posted(context: DigestContext) -> Rows:
     """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
     from_at, to_at = context.since_last
     pages = alerts.posted(context.tx, from_at=from_at, to_at=to_at)
-    return await rows_of(pages, lambda alert: f"{alert.alert_id}, by {alert.author_id}")
+    return await rows_of(pages, lambda alert: Entry("by {by}", alert.alert_id, by=alert.author_id))
 
 
 @digest_section(
@@ -26,7 +26,7 @@ async def queries_refused(context: DigestContext) -> Rows:
     from_at, to_at = context.since_last
     return await rows_of(
         reviews.refusals(context.tx, from_at=from_at, to_at=to_at),
-        lambda refused: f"{refused.requester_id}, {refused.code.replace('_', ' ')}, {_times(refused.queries)}",
+        lambda refused: Entry(f"{refused.code.replace('_', ' ')}, {_times(refused.queries)}", refused.requester_id),
     )
 
 
@@ -35,7 +35,7 @@ async def reviews_missed(context: DigestContext) -> Rows:
     """Return the prescribers who wrote without a review in time in the last 30 days, and how often (rule 51)."""
     from_on = context.today - timedelta(days=_MISSED_DAYS)
     missed = await treatments.missed_counts(context.tx, from_on=from_on, to_on=context.today)
-    return first_rows([f"{prescriber}, {_times(number)}" for prescriber, number in missed.items()])
+    return first_rows([Entry(_times(number), prescriber) for prescriber, number in missed.items()])
 
 
 def _times(number: int) -> str:

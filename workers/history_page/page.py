@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import html
-import re
 from collections.abc import Sequence
 from functools import cache
 from typing import Final
@@ -32,9 +30,6 @@ _FILTERS: Final = (
 )
 
 _TITLES: Final = {"choose": "Which patient is it?", "no-data": "Nobody found"}
-_LABEL = re.compile(r"""\s*<li[^>]*><b(?: class="(\w+)")?>([^<]*)</b><div>\s*(?:<p\b[^>]*>)?""")
-_SIGNS: Final = {"act": "■ ", "look": "▲ ", "good": "● "}
-_INDENT: Final = 16
 
 
 @cache
@@ -59,6 +54,11 @@ def environment() -> Environment:
         "differences": differences,
     }
     return made
+
+
+@cache
+def _plain_environment() -> Environment:
+    return environment().overlay(autoescape=False)
 
 
 def report_page(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
@@ -88,15 +88,6 @@ def differences(one: ListedPerson, criteria: Criteria) -> str:
 
 def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
     """Return the top of the page as text: the patient, what is active, and what to look at."""
-    page = (
-        environment()
-        .get_template("summary.html")
-        .render(v=view(report, listed), r=report, animal=animal)
-        .replace("\n", " ")
-    )
-    person, _, notes = page.partition("<ul")
-    notes = _LABEL.sub(lambda label: f"\n{_SIGNS.get(label[1], '') + label[2]:<{_INDENT}}", notes)
-    person = person.replace(" <span>", ", <span>", 1)
-    person, notes = re.sub(r"\s*<p\b", "\n<p", person), re.sub(r"\s*<p\b", f"\n{' ' * _INDENT}<p", notes)
-    text = html.unescape(re.sub(r"<[^>]+>", "", f"{person}\n<ul{notes}"))
-    return "\n".join(line.rstrip() for line in text.replace("\u00a0", " ").strip().splitlines())
+    template = _plain_environment().get_template("summary.jinja")
+    text = template.render(v=view(report, listed), r=report, animal=animal, markup="markup.txt")
+    return text.replace("\u00a0", " ").strip()

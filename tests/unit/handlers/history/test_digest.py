@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import date, timedelta
+from pathlib import Path
 
 from handlers.digest import DigestContext
 from handlers.history.digest import duplicates_found, mixes_reported, requests_waiting, unusual_use
+from handlers.roles import load_roles
 from messages.dispenser import DispenserRegistered
 from messages.review import ReviewCaseOpened
 from store.contract import Transaction
@@ -50,6 +53,22 @@ async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: Bench) 
     await open_account(bench.store, "DR5", PRESCRIBER)
     await office.ask("DR5", "Robin", "Example", "1980-01-31")
     assert "DR5, many users for one person, once" in await rows(office), "five of them never treated Robin"
+
+
+async def test_rule_115_no_role_of_administrators_is_listed(bench: Bench, tmp_path: Path) -> None:
+    """A site can add such roles. A role that has left the table does not stop the e-mail."""
+    (tmp_path / "roles.toml").write_text('[role]\n"Program Auditor" = "admin"\n')
+    office = Office(bench.store)
+    standard = office.programme
+    office.programme = replace(standard, roles=load_roles(tmp_path / "roles.toml"))
+    for user in ("AL", "AUD", "DR0"):
+        await open_account(bench.store, user, PRESCRIBER)
+        await office.ask(user, "Kim", f"Sample {user}", "1980-01-31")
+    await bench.change("UPDATE accounts SET role = 'Admin' WHERE account_id = 'AL'")
+    await bench.change("UPDATE accounts SET role = 'Program Auditor' WHERE account_id = 'AUD'")
+    assert await rows(office) == ("DR0, same last name, once",)
+    office.programme = standard
+    assert await rows(office) == ("AUD, same last name, once", "DR0, same last name, once")
 
 
 async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: Bench) -> None:

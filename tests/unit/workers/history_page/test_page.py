@@ -279,3 +279,10 @@ def test_phones_and_days_are_written_for_people() -> None:
     days = date(2026, 5, 8), date(2026, 5, 17), date(2025, 9, 28)
     assert span(days[0], days[1], TODAY) == "May\u00a08–17"
     assert span(days[2], days[0], TODAY) == "September\u00a028,\u00a02025 – May\u00a08"
+
+
+def test_the_terminal_shows_signs_of_markup_as_they_were_reported() -> None:
+    name = "<p>Pain &amp; Co</p>"
+    made = report(fill(1, 5, **(OXYCODONE | {"drug": name})))
+    assert f"\nActive today    {name}" in report_summary(made)
+    assert name not in report_page(made)

@@ -1,0 +1,119 @@
+"""The rows of the digest are data: links and names do not depend on their wording. Earlier forms of rows still work."""
+
+import json
+from dataclasses import replace
+from datetime import date
+
+import pytest
+
+from handlers.context import Context
+from handlers.digest import Entry, Rows, Section, first_rows, kept_rows
+from handlers.lists import today as today_list
+from handlers.operations import sweeps
+from notifier.render import preview_of
+from store.operations import digest_sections
+from tests.helpers.people import example_renderer, open_account
+
+TODAY = date(2026, 6, 16)
+RANDOM = "0198c2de5f3a7b1c9d2e4f6a8b0c1d2e"
+
+
+def only_section(monkeypatch, found, **options):
+    async def find(_):
+        return found
+
+    section = replace(Section(1, "Waiting", "Decide.", find, "admin_account", needs_you=True), **options)
+    for module in (today_list, sweeps):
+        monkeypatch.setattr(module, "sections", lambda: (section,))
+    return section
+
+
+def context_of(bench, tx):
+    return Context(tx=tx, programme=bench.programme, now=bench.now)
+
+
+async def portal_rows(bench):
+    (section,) = await bench.store.read(lambda tx: today_list.today(context_of(bench, tx), ()))
+    return [(row.reference, row.name, row.text) for row in section.rows]
+
+
+async def always(_):
+    return True
+
+
+@pytest.fixture(autouse=True)
+async def users(bench):
+    await open_account(bench.store, "ADA", last_name="Alder")
+    await open_account(bench.store, RANDOM, last_name="Birch")
+
+
+@pytest.mark.parametrize("is_slow", [None, always], ids=["found now", "stored"])
+@pytest.mark.parametrize(
+    ("text", "separator", "shown"),
+    [
+        ("by {by}, asked today", ",", "by Sam Birch, asked today"),
+        ("{by} asked, passing by ADA", " –", "Sam Birch asked, passing by ADA"),
+        ("waits for {by}'s answer", "", "waits for Sam Birch's answer"),
+    ],
+)
+async def test_a_reworded_row_keeps_its_link_and_its_user(bench, monkeypatch, is_slow, text, separator, shown):
+    only_section(monkeypatch, first_rows([Entry(text, "ADA", by=RANDOM, separator=separator)]), is_slow=is_slow)
+    await bench.sweep(TODAY, "administrators_digest")
+    assert await portal_rows(bench) == [("ADA", "Sam Alder", shown)]
+    assert bench.digest == {"Waiting (1)": [f"ADA{separator} {text.format(by=RANDOM)}"]}
+    mail = preview_of(bench.written[-1])
+    assert f"  - Account ADA{separator} {text.format(by=RANDOM[:8])}\n" in mail.text
+    assert '/admin/accounts/ADA"' in mail.html
+    assert RANDOM not in mail.html
+
+
+async def test_a_text_that_looks_like_ids_stays_as_it_is(bench, monkeypatch):
+    text = f"Stop, by ADA {{by}}: file {RANDOM}.dat"
+    only_section(monkeypatch, first_rows([Entry(text)]))
+    await bench.sweep(TODAY, "administrators_digest")
+    assert await portal_rows(bench) == [(None, None, text)]
+    mail = preview_of(bench.written[-1])
+    assert f"  - {text}\n" in mail.text
+    assert "/admin/accounts/" not in mail.html
+
+
+async def test_the_number_of_rows_left_out_is_no_link(bench, monkeypatch):
+    only_section(monkeypatch, first_rows([Entry("waits", f"A{no}") for no in range(53)]))
+    await bench.sweep(TODAY, "administrators_digest")
+    mail = preview_of(bench.written[-1])
+    assert "  - Account A49, waits\n  - and 3 more\n" in mail.text
+    assert mail.html.count("/admin/accounts/") == 50
+
+
+@pytest.mark.parametrize("make", [first_rows, lambda rows: Rows(tuple(rows), 1)])
+async def test_a_section_that_returns_sentences_keeps_its_links(bench, monkeypatch, make):
+    sentence = f"ADA: by {RANDOM}, asked today"
+    only_section(monkeypatch, make([sentence]))
+    await bench.sweep(TODAY, "administrators_digest")
+    assert await portal_rows(bench) == [("ADA", "Sam Alder", "by Sam Birch, asked today")]
+    assert bench.digest == {"Waiting (1)": [sentence]}
+    assert '/admin/accounts/ADA"' in preview_of(bench.written[-1]).html
+
+
+async def test_rows_that_0_4_0_stored_keep_their_links(bench, monkeypatch):
+    section = only_section(monkeypatch, Rows(), is_slow=always)
+    await bench.store.write(lambda tx: digest_sections.keep(tx, 1, TODAY, '[["ADA, guessing, once"], 3, 2]'))
+    assert await portal_rows(bench) == [("ADA", "Sam Alder", "guessing, once")]
+    kept = await bench.store.read(lambda tx: kept_rows(context_of(bench, tx), section))
+    assert kept == (TODAY, Rows(("ADA, guessing, once",), 3, 2))
+
+
+async def test_after_a_rollback_0_4_0_reads_the_stored_sentences(bench, monkeypatch):
+    only_section(monkeypatch, first_rows([Entry("twice", "BO"), Entry("once", "ADA")]), is_slow=always)
+    await bench.sweep(TODAY, "administrators_digest")
+    _, stored = await bench.store.read(lambda tx: digest_sections.kept(tx, 1))
+    rows, number, left_out = json.loads(stored)
+    assert (tuple(rows), number, left_out) == (("BO, twice", "ADA, once"), 2, 0)
+
+
+def test_an_email_that_0_4_0_left_in_the_outbox_keeps_its_links_and_short_ids():
+    rows = [f"{RANDOM}: active, number also used by {RANDOM[::-1]}", "and 3 more"]
+    facts = {"date": "2026-01-02", "sections": [{"title": "T", "to_do": "D", "page": "admin_account", "rows": rows}]}
+    mail = preview_of(example_renderer().preview("administrators.digest", facts))
+    assert "  - Account 0198c2de: active, number also used by e2d1c0b8\n  - and 3 more\n" in mail.text
+    assert mail.html.count("/admin/accounts/") == mail.html.count(f'/admin/accounts/{RANDOM}"') == 1
