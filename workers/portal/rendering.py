@@ -7,23 +7,19 @@ from collections.abc import Sequence
 from datetime import date, datetime
 from functools import cache
 
-from jinja2 import Environment, PackageLoader, StrictUndefined, pass_context
+from jinja2 import Environment, pass_context
 from jinja2.runtime import Context
 from markupsafe import Markup, escape
 
 from workers.portal import wording
+from workers.web.templates import load_templates
 
 
 @cache
 def templates() -> Environment:
     """Return the environment. Everything is escaped, and a missing fact is an error."""
-    environment = Environment(
-        loader=PackageLoader("workers.portal"), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
-        lstrip_blocks=True, auto_reload=False,
-    )  # fmt: skip
-    environment.filters |= {"day": _day, "moment": _moment, "size": wording.size, "plain": wording.plain}
-    environment.filters["labeled"] = _labeled
-    return environment
+    filters = {"day": _day, "moment": _moment, "size": wording.size, "plain": wording.plain, "labeled": _labeled}
+    return load_templates("workers.portal", filters)
 
 
 @pass_context

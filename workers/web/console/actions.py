@@ -6,10 +6,8 @@ from typing import Final
 
 from starlette.responses import Response
 
-from store.contract import Row, as_moment
+from store.contract import Row
 from store.operations import overview
-from workers.web.console import shown
-from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit
 
 _ACTS_MAX: Final = 200
@@ -25,21 +23,7 @@ async def actions_page(visit: Visit) -> Response:
         else:
             lines.append((row, 1))
     proof = (await visit.site.snapshots.latest()).status.proof
-    return await visit.page(
-        "actions", "Actions of operators",
-        proved=visit.ago(proof.ended_at) if proof and proof.heads else None,
-        faults=shown.counted(proof.faults, "fault") if proof and proof.faults else None,
-        rows=[
-            {
-                "at": visit.at(as_moment(row["acted_at"])),
-                "operator": shown.words(row["operator"]),
-                "act": Shown(row["act"]),
-                "object": shown.words(row["object"]) if number == 1 else shown.counted(number, "time"),
-                "why": shown.words(row["why"]),
-            }
-            for row, number in lines
-        ],
-    )  # fmt: skip
+    return await visit.page("actions", "Actions of operators", proof=proof, lines=lines)
 
 
 def _is_same(one: Row, other: Row) -> bool:

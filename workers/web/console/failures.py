@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Final
@@ -11,7 +11,6 @@ from typing import Final
 from starlette.responses import Response
 
 from handlers.needs import running
-from store.contract import Row, as_moment
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import Cause, Status
@@ -27,78 +26,50 @@ _LISTED_MAX = 20
 _TRY_SECONDS, _LOOK_SECONDS = 8.0, 0.2
 
 
+class _Failures:
+    """The messages of one cause: those that have failed, and those that are tried again. One of the two exists."""
+
+    def __init__(self, failed: Cause | None, retried: Cause | None) -> None:
+        self.failed, self.retried = failed, retried
+        both = [cause for cause in (failed, retried) if cause is not None]
+        self.newest = max(both, key=lambda cause: cause.newest_at)
+        self.first_at = min(cause.first_at for cause in both)
+        self.is_arriving = any(cause.recent for cause in both)
+
+
 async def failures_page(visit: Visit) -> Response:
     """List the causes, also of messages that are still tried again: they show a bug minutes before the first failure."""
     status = (await visit.site.snapshots.latest()).status
-    failed = {one.cause: one for one in status.causes}
-    retried = {one.cause: one for one in status.waiting if one.is_retried}
-    rows = []
-    for cause in {**failed, **retried}:
-        both = [one for one in (failed.get(cause), retried.get(cause)) if one is not None]
-        newest = max(both, key=lambda one: one.newest_at)
-        rows.append(
-            {
-                "path": Shown(f"/failures/{cause}"),
-                "kind": shown.kind(newest.kind),
-                "why": shown.words(newest.text),
-                "place": Shown(newest.place),
-                "arriving": sum(one.recent for one in both),
-                "failed": _count(failed.get(cause)),
-                "retried": _count(retried.get(cause)),
-                "first": visit.at(min(one.first_at for one in both)),
-                "last": visit.ago(newest.newest_at),
-            }
-        )
-    rows.sort(key=lambda row: not row["arriving"])
+    failed = {cause.cause: cause for cause in status.causes}
+    retried = {cause.cause: cause for cause in status.waiting if cause.is_retried}
+    rows = [_Failures(failed.get(cause), retried.get(cause)) for cause in failed | retried]
+    rows.sort(key=lambda row: not row.is_arriving)
     number = sum(one.count for one in status.causes)
     title = f"{shown.counted(number, 'message')} failed" if number else "No message has failed"
     return await visit.page("failures", title, rows=rows)
-
-
-def _count(cause: Cause | None) -> Shown | None:
-    return None if cause is None else shown.number(cause.count)
 
 
 async def cause_page(visit: Visit) -> Response:
     """Show one cause, and lead from the repair to the replay."""
     cause = visit.request.path_params["cause"]
     status = (await visit.site.snapshots.latest()).status
-    both = [one for one in (*status.causes, *status.waiting) if one.cause == cause]
-    rows = await visit.site.store.read(lambda tx: dead_letters.newest_of_cause(tx, cause, most=_LISTED_MAX))
-    if not both:
+    failed = next((found for found in status.causes if found.cause == cause), None)
+    retried = next((found for found in status.waiting if found.cause == cause), None)
+    if failed is None and retried is None:
         return await visit.page("solved", "These failures are solved")
-    newest, failed = (
-        max(both, key=lambda one: one.newest_at),
-        next((one for one in status.causes if one.cause == cause), None),
+    rows = await visit.site.store.read(lambda tx: dead_letters.newest_of_cause(tx, cause, most=_LISTED_MAX))
+    failures, number = _Failures(failed, retried), failed.count if failed else 0
+    kind = shown.kind(failures.newest.kind)
+    title = (
+        f"{shown.counted(number, f'{kind} message')} failed" if number else f"{kind} messages fail and are tried again"
     )
-    number = failed.count if failed else 0
     rehearsal, tried = visit.site.rehearsals.get(cause), visit.site.tries.get(cause)
-    what = f"{shown.number(number)} {shown.kind(newest.kind)} message{'s' if number != 1 else ''} failed"
     return await visit.page(
-        "cause",
-        what if number else f"{shown.kind(newest.kind)} messages fail and are tried again",
-        why=shown.words(newest.text), place=Shown(newest.place), code=Shown(newest.code),
-        first=visit.at(min(one.first_at for one in both)), last=visit.ago(newest.newest_at),
-        number=number, number_text=shown.number(number), cause=Shown(cause),
-        retried=_count(next((one for one in status.waiting if one.cause == cause), None)),
-        upto=max((row["no"] for row in rows), default=0), rehearsed=min(number, REHEARSED_MAX),
-        rehearsal=None if rehearsal is None else _sentences(rehearsal),
-        rehearsed_at=None if rehearsal is None else visit.ago(rehearsal.at), tried=tried,
-        last_reason=shown.words(tried.why if tried else ""),
+        "cause", title, failures=failures, number=number, rows=rows, upto=max((row["no"] for row in rows), default=0),
+        rehearsed=min(number, REHEARSED_MAX), rehearsal=rehearsal, outcomes=_outcomes(rehearsal) if rehearsal else (),
+        tried=tried, old_relays=old_relays(status, failed) if failed else (), lasts=timedelta(seconds=number / _PER_SECOND),
         step=3 if tried is not None and tried.is_good else 2 if rehearsal is not None and rehearsal.has_success else 1,
-        old_relays=[] if failed is None else old_relays(status, failed),
-        lasts=shown.span(timedelta(seconds=number / _PER_SECOND)),
-        rows=[_row(visit, row) for row in rows],
     )  # fmt: skip
-
-
-def _row(visit: Visit, row: Row) -> Mapping[str, object]:
-    return {
-        "seq": row["seq"],
-        "sender": Shown(row["sender"]),
-        "failed": visit.ago(as_moment(row["died_at"])),
-        "attempts": row["attempts"],
-    }
 
 
 def old_relays(status: Status, failed: Cause) -> Sequence[Shown]:
@@ -170,14 +141,11 @@ async def _try_one(visit: Visit, no: int, decision: Decision) -> Tried:
     return Tried(Shown(f"Message {seq} has not run yet. Does a relay run?"), is_good=False)
 
 
-def _sentences(rehearsal: Rehearsal) -> Sequence[Mapping[str, object]]:
-    """Return the outcomes, the good ones first."""
+def _outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
+    """Return whether each outcome is good, its number and its words. The good ones come first."""
     found = [(True, rehearsal.done, "would succeed")] if rehearsal.done else []
     found += [(True, rehearsal.mails, "e-mails would be sent")] if rehearsal.mails else []
     found += [(False, number, f"would be refused ({code})") for code, number in rehearsal.refused.most_common()]
     found += [(False, number, f"would wait ({code})") for code, number in rehearsal.waiting.most_common()]
     found += [(False, number, f"would fail again ({what})") for what, number in rehearsal.failed.most_common()]
-    return [
-        {"is_good": is_good, "number": shown.number(number), "what": shown.words(what)}
-        for is_good, number, what in found
-    ]
+    return found

@@ -11,7 +11,7 @@ from store.contract import Row, Transaction
 from store.messaging import dead_letters
 from store.messaging.message_search import RECEIVED, ListedMessage
 from store.operations import message_history, unprocessed
-from store.operations.message_attempts import WORDS, PastAttempt
+from store.operations.message_attempts import WORDS
 from store.operations.message_history import MessageHistory
 from store.operations.unprocessed import Received
 from workers.operator_actions import (
@@ -32,9 +32,6 @@ _NOT_PROCESSED: Final = (
     "It may be in a file that waits: only its message id finds that."
 )
 REVEALED_SECONDS: Final = 120
-_WORDS = {"dead": "failed", "deferred": "waits"}
-"""Words of pages for events whose names never change."""
-_LOOKS = {"done": "good", "failed": "act", "lost": "act", "given_up": "act", "replayed": "", "not_recorded": ""}
 
 
 def state_of(row: Row) -> Mapping[str, Shown]:
@@ -65,7 +62,7 @@ async def find(visit: Visit) -> Response:
         f"{shown.counted(len(listed), 'message')} found",
         rows=[search.shown_row(visit, one) for one in listed],
         is_full=len(found) == _FOUND_MAX,
-        waiting=[{"sender": Shown(one.sender), "ahead": one.ahead, "attempts": one.attempts} for one in waiting],
+        waiting=waiting,
     )
 
 
@@ -84,33 +81,10 @@ async def message_page(visit: Visit, body: Shown | None = None) -> Response:
     story = await store.read(lambda tx: message_history.story(tx, row))
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
     fields = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=False)[1] if letter else {}
-    known, is_open = shown.kind(row["kind"]), letter is not None and letter["state"] == "open"
     return await visit.page(
-        "message", f"Message {seq}", seq=seq, kind=known, sender=Shown(row["sender"]),
-        id=shown.identifier(row["message_id"]), state=state_of(row), body=body,
-        no=letter["no"] if letter else 0, is_open=is_open, cause=Shown(letter["cause"]) if letter and is_open else None,
-        fields=[{"name": shown.words(name), "shape": shown.words(shape)} for name, shape in fields.items()],
-        events=[
-            {
-                "at": shown.exactly(event.at, visit.site.programme.policy.zone),
-                "what": Shown(_WORDS.get(event.what, event.what)),
-                "text": shown.words(event.text.replace(row["kind"], known) if event.what == "received" else event.text),
-            }
-            for event in story.events
-        ],
-        attempts=[_attempt(visit, one) for one in story.attempts],
+        "message", f"Message {seq}", seq=seq, message=row, state=state_of(row), story=story, letter=letter, fields=fields,
+        body=body, outcomes=WORDS,
     )  # fmt: skip
-
-
-def _attempt(visit: Visit, attempt: PastAttempt) -> Mapping[str, object]:
-    zone = visit.site.programme.policy.zone
-    return {
-        "at": Shown("Unknown") if attempt.at is None else shown.exactly(attempt.at, zone),
-        "number": attempt.number,
-        "look": Shown(_LOOKS.get(attempt.outcome, "look")),
-        "word": Shown(WORDS[attempt.outcome]),
-        "cause": shown.words(attempt.cause),
-    }
 
 
 async def decide(visit: Visit) -> Response:

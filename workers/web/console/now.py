@@ -11,9 +11,7 @@ from starlette.responses import Response
 
 from handlers.needs import HELP, Need, running
 from store.operations.flow import Passed, totals
-from store.operations.overview import DAY, Status
-from store.operations.unprocessed import SenderBacklog
-from workers.web.console import shown
+from store.operations.overview import DAY
 from workers.web.console.search import backlog_address
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit
@@ -40,67 +38,20 @@ async def now_page(visit: Visit) -> Response:
     seen = await visit.site.snapshots.latest()
     number = len(seen.needs)
     title = f"{number} thing{'s need' if number > 1 else ' needs'} a person" if number else "Nothing needs you"
-    passed = totals(seen.status.passed)
-    waiting = seen.status.waiting
-    facts = [
-        ("Done", shown.number(passed.get("done", 0)), None),
-        ("Refused by a rule", shown.number(passed.get("refused", 0)), None),
-        ("Failed", shown.number(passed.get("dead", 0)), None),
-        (
-            "Waiting now",
-            shown.number(sum(one.count for one in waiting)),
-            Shown(f"oldest {shown.ago(min(one.oldest_at for one in waiting), visit.now)}") if waiting else None,
-        ),
-    ]
+    status = seen.status
     return await visit.page(
-        "now", title,
-        needs=[_need(one) for one in seen.needs], checks=len(HELP),
-        facts=[{"name": Shown(name), "number": value, "more": more} for name, value, more in facts],
-        backlog=[_backlog(one, visit) for one in seen.status.backlog],
-        chart=chart(seen.status.passed, visit),
-        processes=_processes(seen.status, visit),
+        "now", title, needs=seen.needs, goes_to=_goes_to, checks=len(HELP), overview=status, passed=totals(status.passed),
+        backlog_address=backlog_address, chart=chart(status.passed, visit), running=running(status),
+        processes=[process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)],
     )  # fmt: skip
 
 
-def _need(need: Need) -> Mapping[str, object]:
+def _goes_to(need: Need) -> tuple[Shown, Shown]:
+    """Return the label and the address of a need's button."""
     label, path = _GOES_TO.get(need.name, ("What to do", f"/help/{need.name}"))
     if need.about and path == "/failures":
         path = f"{path}/{need.about}"
-    return {
-        "is_now": need.urgency == "now",
-        "text": shown.words(need.text),
-        "detail": shown.words(need.detail),
-        "label": Shown(label),
-        "path": Shown(path),
-        "help": Shown(f"/help/{need.name}"),
-    }
-
-
-def _backlog(waiting: SenderBacklog, visit: Visit) -> Mapping[str, object]:
-    return {
-        "sender": Shown(waiting.sender),
-        "path": backlog_address({"sender": waiting.sender}),
-        "queue": Shown(waiting.queue),
-        "number": shown.number(waiting.count),
-        "oldest": visit.ago(waiting.oldest_at),
-    }
-
-
-def _processes(status: Status, visit: Visit) -> Sequence[Mapping[str, object]]:
-    alive = running(status)
-    return [
-        {
-            "machine": Shown(one.machine),
-            "roles": Shown(", ".join(one.roles)),
-            "version": Shown(one.version),
-            "runs_for": shown.span((status.seen_at if one in alive else one.seen_at) - one.started_at),
-            "seen": visit.ago(one.seen_at),
-            "is_alive": one in alive,
-            "is_stopped": one.is_stopped,
-        }
-        for one in status.processes
-        if status.seen_at - one.seen_at < timedelta(hours=1)
-    ]
+    return Shown(label), Shown(path)
 
 
 def chart(passed: Iterable[Passed], visit: Visit) -> Mapping[str, object]:
@@ -145,14 +96,5 @@ async def help_page(visit: Visit) -> Response:
     name = visit.request.path_params["name"]
     if name not in HELP:
         return await visit.page("missing", "There is no such page", status=404)
-    one = HELP[name]
-    seen = await visit.site.snapshots.latest()
-    return await visit.page(
-        "help", one.title, when=shown.words(one.when), steps=[_step(step) for step in one.steps],
-        present=[shown.words(f"{need.text}. {need.detail}") for need in seen.needs if need.name == name],
-    )  # fmt: skip
-
-
-def _step(text: str) -> Sequence[Mapping[str, object]]:
-    """Split a step into words and commands, which stand between backticks."""
-    return [{"text": Shown(part), "is_command": place % 2 == 1} for place, part in enumerate(text.split("`")) if part]
+    present = [need for need in (await visit.site.snapshots.latest()).needs if need.name == name]
+    return await visit.page("help", HELP[name].title, help=HELP[name], present=present)

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
-from urllib.parse import urlencode
 
 from starlette.responses import Response
 
 from handlers.dates import age
-from store.contract import Row, Transaction, as_moment
+from store.contract import Row, Transaction
 from store.messaging import outbox
 from store.messaging.outbox import Channel
 from store.operations.message_history import addressee
@@ -23,12 +22,6 @@ from workers.web.console.visit import Visit
 _LISTED_MAX: Final = 100
 _DUE_MAX: Final = 10
 CHANNELS: Final[tuple[Channel, ...]] = ("mail", "event", "answer")
-_STATES: Mapping[str, tuple[str, str]] = {
-    "due": ("", "due"),
-    "refused": ("look", "▲ refused"),
-    "unknown": ("look", "▲ in doubt"),
-    "held": ("look", "▲ held"),
-}
 _THINGS = {"mail": "e-mail", "event": "event", "answer": "answer"}
 
 
@@ -51,12 +44,9 @@ async def outgoing_page(visit: Visit) -> Response:
     decisions = f"{shown.counted(number, 'decision')} to make" if number else "Nothing to decide"
     return await visit.page(
         "outgoing", still[0].text if still else decisions,
-        still=[{"detail": shown.words(need.detail), "help": Shown(f"/help/{need.name}")} for need in still],
-        due=[_due(one, status.seen_at) for one in status.outbox if one.state == "due"], sent=shown.counted(sent, "e-mail"),
-        reply=shown.words(status.last_reply) if due and status.last_reply else None,
-        groups=[_group(row, name, state) for row in counts] if len(counts) > 1 else (), is_filtered=bool(name or state),
-        can_hurry=any(row["channel"] == "mail" for row in due) and bool(status.last_reply),
-        held=[_row(visit, row) for row in held], others=[_row(visit, row) for row in due],
+        still=still, sent=sent, due=[_due(count, status.seen_at) for count in status.outbox if count.state == "due"],
+        reply=status.last_reply if due else "", groups=counts, chosen=(name, state), held=held, others=due,
+        can_hurry=any(row["channel"] == "mail" for row in due) and bool(status.last_reply), addressee=addressee,
     )  # fmt: skip
 
 
@@ -64,29 +54,6 @@ def _due(one: OutboxCount, now: datetime) -> Shown:
     thing = f"{shown.at_most(one.count)} {_THINGS[one.channel]}{'s' if one.count > 1 else ''} due"
     is_late = one.oldest_at is not None and one.oldest_at < now
     return shown.words(f"{thing}, the oldest for {age(one.oldest_at, now)}" if is_late else thing)
-
-
-def _group(row: Row, name: str, state: str) -> Mapping[str, object]:
-    """Return a link that shows only one kind of message in one state."""
-    return {
-        "text": Shown(f"{row['name']}, {_STATES[row['state']][1].removeprefix('▲ ')}: {row['number']:,}"),
-        "link": Shown("/outgoing?" + urlencode({"name": row["name"], "state": row["state"]})),
-        "is_chosen": (row["name"], row["state"]) == (name, state),
-    }
-
-
-def _row(visit: Visit, row: Row) -> Mapping[str, object]:
-    look, word = _STATES[row["state"]]
-    return {
-        "no": row["no"],
-        "seq": row["seq"] or 0,
-        "name": Shown(row["name"]),
-        "to": shown.words(addressee(row["destination"])),
-        "look": Shown(look),
-        "state": Shown(word),
-        "created": visit.ago(as_moment(row["created_at"])),
-        "reply": shown.words(row["reply"] or ""),
-    }
 
 
 async def decide(visit: Visit) -> Response:

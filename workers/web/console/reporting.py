@@ -26,17 +26,5 @@ async def reporting_page(visit: Visit) -> Response:
     return await visit.page(
         "reporting", title if number else "No pharmacy is registered",
         note=Shown(f"{today:%A, %-d %B}: {number - len(late):,} of {number:,} have reported."),
-        errors=shown.counted(errors, "record") if errors else None,
-        rows=[
-            {
-                "name": shown.words(one.name),
-                "number": Shown(one.dea or one.ncpdp or one.npi),
-                "missing": Shown(f"{one.missing_from:%-d %b}"),
-                "due": Shown(f"{one.due_on:%-d %b}"),
-                "days": one.business_days,
-                "phone": Shown(one.contact_phone),
-                "contact": shown.words(one.contact_email),
-            }
-            for one in sorted(late, key=lambda one: (-one.business_days, one.name))
-        ],
+        errors=errors, late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
     )  # fmt: skip

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
-from datetime import date, datetime, timedelta
+from datetime import date, datetime, timedelta, tzinfo
 
 from starlette.responses import Response
 
 from handlers.needs import late_sweeps
 from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
-from store.operations.overview import LastRun
 from workers.operator_actions import run_sweep
 from workers.scheduling.scheduler import Scheduler
 from workers.web.console import shown
@@ -22,31 +20,22 @@ from workers.web.console.visit import Visit
 async def schedule_page(visit: Visit) -> Response:
     """Show when each sweep ran and runs next."""
     seen = await visit.site.snapshots.latest()
-    last = {one.sweep: one for one in seen.status.sweeps}
-    late = next((need for need in seen.needs if need.name == "sweep_missed"), None)
-    states = dict.fromkeys(late_sweeps(seen.status, seen.pauses, visit.site.programme.policy), "late")
-    states |= dict.fromkeys((one.part for one in seen.pauses), "paused")
-    rows = [_sweep(visit, sweep, last.get(name), states.get(name, "on")) for name, sweep in sweeps().items()]
+    policy = visit.site.programme.policy
+    missed = next((need for need in seen.needs if need.name == "sweep_missed"), None)
     return await visit.page(
-        "schedule", "All sweeps are on time" if late is None else late.text,
-        rows=rows, detail=None if late is None else shown.words(late.detail), today=Shown(_today(visit).isoformat()),
+        "schedule", "All sweeps are on time" if missed is None else missed.text, missed=missed,
+        timetable={name: _times(sweep, visit.now, policy.zone) for name, sweep in sweeps().items()},
+        ran_at={run.sweep: run.ran_at for run in seen.status.sweeps}, late=late_sweeps(seen.status, seen.pauses, policy),
+        paused={stop.part for stop in seen.pauses}, today=Shown(_today(visit).isoformat()),
     )  # fmt: skip
 
 
-def _sweep(visit: Visit, sweep: AnySweep, last: LastRun | None, state: str) -> Mapping[str, object]:
-    zone = visit.site.programme.policy.zone
+def _times(sweep: AnySweep, now: datetime, zone: tzinfo) -> tuple[str, datetime]:
+    """Return how often a sweep runs, and when it runs next."""
     if isinstance(sweep, IntervalSweep):
-        follows, every = sweep.slot(visit.now) + sweep.every, f"every {shown.span(sweep.every)}"
-    else:
-        today = datetime.combine(visit.now.astimezone(zone).date(), sweep.at, tzinfo=zone)
-        follows, every = today if today > visit.now else today + timedelta(days=1), f"daily at {sweep.at:%H:%M}"
-    return {
-        "name": Shown(sweep.name),
-        "when": Shown(every),
-        "next": visit.at(follows),
-        "last": visit.ago(last.ran_at if last else None),
-        "state": state,
-    }
+        return f"every {shown.span(sweep.every)}", sweep.slot(now) + sweep.every
+    today = datetime.combine(now.astimezone(zone).date(), sweep.at, tzinfo=zone)
+    return f"daily at {sweep.at:%H:%M}", today if today > now else today + timedelta(days=1)
 
 
 async def decide(visit: Visit) -> Response:

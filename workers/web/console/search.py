@@ -41,26 +41,14 @@ async def list_page(visit: Visit) -> Response:
         _check_names(asked)
         found = await find_messages(visit.site.store, typed, zone, limit=_LISTED_MAX)
     except WrongFilter as error:
-        wrong = {
-            "field": Shown(error.field),
-            "text": Shown(f"{_LABELS.get(error.field, error.field)}: {error.text}".replace("`", "")),
-        }
-        return await visit.page(
-            "search", "Nothing was searched", status=400, wrong=wrong, form=await _form(visit, filters)
-        )
+        form = await _form(visit, filters)
+        return await visit.page("search", "Nothing was searched", status=400, wrong=error, labels=_LABELS, form=form)
     return await visit.page(
-        "search",
-        "Messages",
-        wrong=None,
-        rows=[shown_row(visit, one) for one in found.messages],
-        cut_short=Shown(CUT_SHORT) if found.is_cut_short else None,
-        in_backlog=shown.counted(found.in_backlog, "message") if found.in_backlog else None,
-        backlog_path=backlog_address(filters),
-        older=_older(filters, found),
-        newest=Shown(_address(filters)) if typed["before"] else None,
-        days=visit.site.programme.policy.inbox_days,
-        form=await _form(visit, filters),
-    )
+        "search", "Messages", wrong=None, form=await _form(visit, filters), days=visit.site.programme.policy.inbox_days,
+        rows=[shown_row(visit, message) for message in found.messages], in_backlog=found.in_backlog,
+        cut_short=Shown(CUT_SHORT) if found.is_cut_short else None, backlog_path=backlog_address(filters),
+        older=_older(filters, found), newest=Shown(_address(filters)) if typed["before"] else None,
+    )  # fmt: skip
 
 
 def shown_row(visit: Visit, message: ListedMessage) -> Mapping[str, object]:
@@ -111,14 +99,8 @@ async def _form(visit: Visit, filters: Mapping[str, str]) -> Mapping[str, object
     values["state"] = {state: word for word, state in STATES.items()}.get(values["state"], values["state"])
     for name in ("since", "until"):
         values[name] = values[name] and _local(values[name], zone)
-    return {
-        **{name: Shown(value) for name, value in values.items()},
-        "is_filtered": bool(filters),
-        "kinds": [Shown(name) for name in (*sorted(kinds()), UNKNOWN_KIND)],
-        "states": [Shown(word) for word in STATES],
-        "senders": [Shown(name) for name in senders if name],
-        "zone": Shown(str(zone)),
-    }
+    choices = {"kinds": (*sorted(kinds()), UNKNOWN_KIND), "states": STATES, "senders": senders}
+    return {**values, **choices, "is_filtered": bool(filters)}
 
 
 def _local(text: str, zone: tzinfo) -> str:

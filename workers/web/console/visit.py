@@ -10,12 +10,12 @@ from functools import partial
 from typing import Final
 from urllib.parse import parse_qs
 
-from jinja2 import Environment, PackageLoader, StrictUndefined
+from jinja2 import Environment
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from handlers.context import Programme
-from store.contract import Store
+from store.contract import Store, as_moment
 from store.operations.audit import Operator
 from workers.broker.findings import Finding
 from workers.consuming.rehearsal import Rehearsal
@@ -26,6 +26,7 @@ from workers.web.console import shown
 from workers.web.console.sessions import Session, Sessions
 from workers.web.console.shown import Shown
 from workers.web.snapshot import Snapshots
+from workers.web.templates import load_templates
 
 _FORM_BYTES_MAX = 64 * 1024
 WHY_BYTES_MAX: Final = 500
@@ -39,6 +40,18 @@ PAGES: Final = {
     "/broker": "Broker",
     "/actions": "Actions",
 }
+_FILTERS: Final[Mapping[str, Callable[..., object]]] = {
+    "name": Shown,  # of one of our parts, or of a sender; never a value of a message
+    "words": shown.words,
+    "kind": shown.kind,
+    "identifier": shown.identifier,
+    "number": shown.number,
+    "counted": shown.counted,
+    "span": shown.span,
+    "exactly": shown.exactly,
+    "moment": as_moment,
+}
+"""A template gets rows as they are, and names with a filter what each text is. Without one, the text is refused."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,10 +90,7 @@ class Site:
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        self.templates = Environment(
-            loader=PackageLoader("workers.web.console"), autoescape=True, finalize=shown.finalize,
-            undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True,
-        )  # fmt: skip
+        self.templates = load_templates("workers.web.console", _FILTERS, shown.finalize)
 
     @property
     def cookie(self) -> str:
@@ -150,23 +160,14 @@ class Visit:
             "/failures": len(seen.status.causes),
             "/outgoing": sum(need.name in ("mail_held", "mail_stands_still") for need in seen.needs),
         }
-        here = self.request.url.path
+        zone = self.site.programme.policy.zone
         said = self.session.said
         if "x-refresh" not in self.request.headers:
             self.session.said = None
-        nav = [
-            {
-                "path": Shown(path),
-                "name": Shown(name),
-                "count": counts.get(path, 0),
-                "is_here": here == path or (path != "/" and here.startswith(f"{path}/")),
-            }
-            for path, name in PAGES.items()
-        ]
         text = self.site.templates.get_template(f"{template}.html").render(
-            title=shown.words(title), nav=nav, said=said, is_refusal=self.session.is_refusal,
-            operator=shown.words(self.session.operator),
-            checked_at=Shown(f"{self.now.astimezone(self.site.programme.policy.zone):%H:%M:%S %Z}"),
+            title=shown.words(title), pages=PAGES, counts=counts, here=self.request.url.path, said=said,
+            is_refusal=self.session.is_refusal, operator=shown.words(self.session.operator),
+            checked_at=Shown(f"{self.now.astimezone(zone):%H:%M:%S %Z}"), at=self.at, ago=self.ago, zone=zone,
             may_act=self.may("act"), may_reveal=self.may("reveal"), **facts,
         )  # fmt: skip
         return HTMLResponse(text, status)

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from functools import cache, partial
 from itertools import groupby
 
-from jinja2 import Environment, PackageLoader, StrictUndefined
 from pydantic_core import to_json
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
@@ -24,11 +23,9 @@ from messages.samples import sample_of
 from workers import specifications
 from workers.web.console.guard import HEADERS
 from workers.web.guide.fields import fields_of
+from workers.web.templates import load_templates
 
-_TEMPLATES = Environment(
-    loader=PackageLoader("workers.web.guide"), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
-    lstrip_blocks=True,
-)  # fmt: skip
+_TEMPLATES = load_templates("workers.web.guide")
 
 
 def guide_routes() -> Sequence[BaseRoute]:
