@@ -16,10 +16,10 @@ from workers.factory import now
 from workers.portal.app import portal_app
 from workers.portal.site import PortalSettings, Site
 from workers.runtime.signals import stop_signals
-from workers.runtime.systemd import notify, show_life
 from workers.settings import Settings
 from workers.web.console.guard import is_loopback
-from workers.web.serve import bound, serve
+from workers.web.exposure import why_unencrypted
+from workers.web.serve import bound, serve, stay_ready
 
 _PUBLISH_ATTEMPTS = 2
 """A person waits for the page. The second attempt replaces a connection that was lost."""
@@ -34,9 +34,7 @@ async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
     with stop_signals(asyncio.Event()) as stopping:
         async with serving_portal(settings):
             await refuse_wrong_login(settings.amqp_url.get_secret_value())
-            notify("READY=1")
-            on_ready()
-            await asyncio.gather(show_life(stopping), stopping.wait())
+            await stay_ready(stopping, on_ready)
 
 
 @asynccontextmanager
@@ -87,15 +85,15 @@ def refuse_open_portal(settings: Settings) -> None:
     if not settings.portal_listen:
         raise Misconfigured("There is no portal, because PMP_PORTAL_LISTEN is empty.")
     url = urlsplit(settings.portal_url)
-    listens_elsewhere, is_elsewhere = not is_loopback(settings.portal_listen), not is_loopback(url.netloc)
-    needs_tls = listens_elsewhere and settings.portal_listen.rpartition(":")[0] not in settings.unverified_hosts
+    is_open = not (is_loopback(settings.portal_listen) and is_loopback(url.netloc))
+    unencrypted = why_unencrypted(
+        "portal", settings.portal_listen, settings.portal_certificate, url.geturl(), settings.unverified_hosts
+    )
     faults = [
         ("portal_url" not in settings.model_fields_set, "Set PMP_PORTAL_URL to its address in browsers."),
         (url.path.strip("/") != "", "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."),
-        (needs_tls and settings.portal_certificate is None, "Set PMP_PORTAL_CERTIFICATE, or let the portal listen on "
-         "127.0.0.1 behind a proxy that encrypts."),
-        ((needs_tls or is_elsewhere) and url.scheme != "https", "PMP_PORTAL_URL must begin with https://."),
-        ((listens_elsewhere or is_elsewhere) and not settings.programme.second_factor_required, "Other machines can reach it, "
+        (bool(unencrypted), unencrypted),
+        (is_open and not settings.programme.second_factor_required, "Other machines can reach it, "
          "so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."),
     ]  # fmt: skip
     if why := [text for is_wrong, text in faults if is_wrong]:

@@ -13,7 +13,6 @@ from workers import factory
 from workers.broker.connection import refuse_wrong_login
 from workers.client import Publisher
 from workers.runtime.signals import stop_signals
-from workers.runtime.systemd import notify, show_life
 from workers.settings import Settings
 from workers.sftp.courier import Courier
 from workers.sftp.folder import Intake
@@ -21,7 +20,7 @@ from workers.sftp.keys import host_keys, public_key
 from workers.sftp.server import KeyClient, listening_for_uploads, login_of
 from workers.sftp.spool import opened_spool
 from workers.web.broker_logins import BrokerLogins
-from workers.web.serve import bound
+from workers.web.serve import bound, stay_ready
 
 _FINISH_SECONDS = 10.0
 """Enough for RabbitMQ to confirm the largest file, and well within the time that systemd gives for stopping."""
@@ -36,9 +35,7 @@ async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]
     with stop_signals(asyncio.Event()) as stopping:
         await refuse_wrong_login(settings.amqp_url.get_secret_value())
         async with serving_sftp(settings) as fingerprints:
-            notify("READY=1")
-            on_ready(fingerprints)
-            await asyncio.gather(show_life(stopping), stopping.wait())
+            await stay_ready(stopping, lambda: on_ready(fingerprints))
 
 
 @asynccontextmanager

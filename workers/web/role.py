@@ -27,6 +27,7 @@ from workers.web.console.guard import is_loopback
 from workers.web.console.sessions import RIGHTS, Sessions
 from workers.web.console.visit import Site
 from workers.web.entrance import Entrance
+from workers.web.exposure import why_unencrypted
 from workers.web.fhir.front import fhir
 from workers.web.health import health_app
 from workers.web.refusals import Refusals
@@ -99,11 +100,10 @@ def refuse_open_console(settings: Settings) -> None:
     url, issuer = settings.console_url, settings.oidc_issuer
     is_elsewhere = bool(url) and not is_loopback(urlsplit(url).netloc)
     listens_elsewhere = bool(settings.console_listen) and not is_loopback(settings.console_listen)
+    unencrypted = why_unencrypted("console", settings.console_listen, settings.console_certificate, url or None)
     faults = [
         (listens_elsewhere and not is_elsewhere, "Other machines can reach PMP_CONSOLE_LISTEN, so set PMP_CONSOLE_URL."),
-        (listens_elsewhere and settings.console_certificate is None, "Set PMP_CONSOLE_CERTIFICATE, or let the console listen "
-         "on 127.0.0.1 behind a proxy that encrypts."),
-        (is_elsewhere and not url.startswith("https:"), "PMP_CONSOLE_URL must begin with https://."),
+        (bool(unencrypted), unencrypted),
         (is_elsewhere and not issuer, "Operators sign in through an identity provider: set PMP_OIDC_ISSUER."),
         (bool(issuer) and not (settings.oidc_client_id and settings.console_rights and url),
          "With PMP_OIDC_ISSUER, also set PMP_OIDC_CLIENT_ID, PMP_CONSOLE_RIGHTS and PMP_CONSOLE_URL."),
@@ -125,11 +125,8 @@ def refuse_open_entrance(settings: Settings) -> None:
         Misconfigured: other machines can reach the entrance, but it has no certificate.
     """
     address = settings.entrance_listen
-    if address and not is_loopback(address) and settings.entrance_certificate is None:
-        raise Misconfigured(
-            f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). Set PMP_ENTRANCE_CERTIFICATE, or listen on 127.0.0.1 "
-            "behind a proxy that encrypts."
-        )
+    if why := why_unencrypted("entrance", address, settings.entrance_certificate):
+        raise Misconfigured(f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). {why}")
 
 
 def _site(settings: Settings, store: Store, processor: Processor, snapshots: Snapshots) -> Site:

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import resource
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -16,6 +16,7 @@ from starlette.applications import Starlette
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
 from workers.runtime.logs import places
+from workers.runtime.systemd import notify, show_life
 
 log = structlog.get_logger("pmp.web")
 
@@ -124,3 +125,10 @@ async def serve(
     finally:
         stop.cancel()
         listening.close()
+
+
+async def stay_ready(stopping: asyncio.Event, on_ready: Callable[[], None]) -> None:
+    """Tell systemd and the caller that a server is ready. Then send signs of life until the process stops."""
+    notify("READY=1")
+    on_ready()
+    await show_life(stopping)
