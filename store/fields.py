@@ -9,7 +9,7 @@ from functools import cache
 from types import MappingProxyType
 from typing import Any, Final, TypeVar, get_type_hints
 
-from store.contract import Row, Value, as_moment, moment_or_none, text_or_none
+from store.contract import Row, Transaction, Value, as_moment, moment_or_none, text_or_none
 from store.statements import statements
 
 T = TypeVar("T")
@@ -32,6 +32,11 @@ def values_of(statement: str, *objects: object, **more: object) -> dict[str, Val
     for name in statements("sqlite")[statement].parameters:
         found[name] = _stored(more[name] if name in more else _field(name, objects))
     return found
+
+
+async def run_with(tx: Transaction, statement: str, /, *objects: object, **more: object) -> int:
+    """Run a change with the parameters that ``values_of`` finds, and return the number of changed rows."""
+    return await tx.run(statement, **values_of(statement, *objects, **more))
 
 
 def _field(name: str, objects: tuple[object, ...]) -> object:

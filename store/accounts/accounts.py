@@ -10,8 +10,8 @@ from typing import Literal
 from messages.account import AccountProfileChanged
 from messages.message import normalise_address
 from store.accounts import credentials, numbers, terms
-from store.contract import Conflict, Row, Transaction, as_text
-from store.fields import read
+from store.contract import Conflict, Row, Transaction
+from store.fields import read, run_with
 from store.paging import paged
 from store.registration.registrations import Registration
 
@@ -56,20 +56,11 @@ async def open_account(
     The account gets the numbers on the form and the terms that the applicant accepted (rules 21 and 26).
     """
     form = registration.applicant
-    await tx.run(
-        "accounts.insert",
-        account_id=registration.registration_id,
-        email=registration.email,
-        email_key=normalise_address(registration.email),
-        role=registration.role,
-        first_name=form.first_name,
-        last_name=form.last_name,
-        password_hash=registration.password_hash,
-        password_set_on=set_on.isoformat(),
-        password_expires_on=expires_on.isoformat(),
-        approved_at=as_text(now),
-        facility=form.employer_name or "",
-    )
+    await run_with(
+        tx, "accounts.insert", registration, form, account_id=registration.registration_id,
+        email_key=normalise_address(registration.email), password_set_on=set_on, password_expires_on=expires_on,
+        approved_at=now, facility=form.employer_name or "",
+    )  # fmt: skip
     await credentials.set_numbers(tx, registration.registration_id, form)
     await terms.accept_at_registration(tx, registration.registration_id)
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from store.contract import Row, Transaction
-from store.fields import read, values_of
+from store.fields import read, run_with
 from store.paging import paged
 
 
@@ -65,11 +65,11 @@ async def with_key(tx: Transaction, key_id: str, *, page: int = 500) -> AsyncIte
 
 async def set_seed(tx: Transaction, factor: Factor, *, was: str) -> None:
     """Store the seed in another encryption, unless the factor was replaced since it was read."""
-    await tx.run("factors.set_seed", **values_of("factors.set_seed", factor, was=was))
+    await run_with(tx, "factors.set_seed", factor, was=was)
 
 
 async def _write(tx: Transaction, statement: str, factor: Factor) -> None:
-    await tx.run(statement, **values_of(statement, factor, recovery_hashes=" ".join(factor.recovery_hashes)))
+    await run_with(tx, statement, factor, recovery_hashes=" ".join(factor.recovery_hashes))
 
 
 def _factor(row: Row) -> Factor:

@@ -8,7 +8,7 @@ from typing import Literal
 
 from messages.message import normalise_address
 from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import values_of
+from store.fields import run_with
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,8 +38,7 @@ async def insert(tx: Transaction, address: str, link: SentLink, now: datetime) -
     """Store a new link. Earlier links of the address no longer work."""
     key = normalise_address(address)
     await tx.run("resets.replace", address_key=key)
-    values = values_of("resets.insert", link, reset_id=link.link_id, address_key=key, requested_at=now)
-    await tx.run("resets.insert", **values)
+    await run_with(tx, "resets.insert", link, reset_id=link.link_id, address_key=key, requested_at=now)
 
 
 async def get(tx: Transaction, reset_id: str) -> SentLink | None:
@@ -66,8 +65,7 @@ async def forget_before(tx: Transaction, moment: datetime, *, page: int) -> int:
 async def insert_address_change(tx: Transaction, link: SentLink, now: datetime) -> None:
     """Store a new link. An earlier one of the account no longer works."""
     await tx.run("resets.replace_address_change", account_id=link.account_id)
-    values = values_of("resets.insert_address_change", link, change_id=link.link_id, requested_at=now)
-    await tx.run("resets.insert_address_change", **values)
+    await run_with(tx, "resets.insert_address_change", link, change_id=link.link_id, requested_at=now)
 
 
 async def get_address_change(tx: Transaction, change_id: str) -> SentLink | None:

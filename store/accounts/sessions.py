@@ -8,7 +8,7 @@ from typing import Literal
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_text
-from store.fields import read, values_of
+from store.fields import read, run_with
 
 Holder = Literal["account", "applicant", "link", "code"]
 """``code``: the password of an account was right, and its second factor is still missing."""
@@ -28,7 +28,7 @@ class Session:
 
 async def insert(tx: Transaction, session: Session) -> bool:
     """Store a new session. Return False if another one has its hash."""
-    return await tx.run("sessions.insert", **values_of("sessions.insert", session)) == 1
+    return await run_with(tx, "sessions.insert", session) == 1
 
 
 async def get(tx: Transaction, session_hash: str) -> Session | None:
@@ -39,7 +39,7 @@ async def get(tx: Transaction, session_hash: str) -> Session | None:
 
 async def save(tx: Transaction, session: Session) -> bool:
     """Store the holder and the times of a session. Return False if it has ended."""
-    return await tx.run("sessions.save", **values_of("sessions.save", session)) == 1
+    return await run_with(tx, "sessions.save", session) == 1
 
 
 async def end(tx: Transaction, session_hash: str) -> None:

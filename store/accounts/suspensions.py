@@ -8,7 +8,7 @@ from datetime import date, datetime
 from typing import Literal
 
 from store.contract import Transaction, as_moment, as_text
-from store.fields import values_of
+from store.fields import run_with
 from store.paging import Key, paged
 
 Cause = Literal["administrator", "credential:csp", "credential:dea", "credential:license"]
@@ -44,8 +44,7 @@ class EligibilityReport:
 
 async def begin(tx: Transaction, account_id: str, cause: Cause, *, until_on: date | None, now: datetime) -> None:
     """Suspend an account. If it is already suspended for the same cause, change the end."""
-    values = values_of("standing.begin", account_id=account_id, cause=cause, until_on=until_on, since_at=now)
-    await tx.run("standing.begin", **values)
+    await run_with(tx, "standing.begin", account_id=account_id, cause=cause, until_on=until_on, since_at=now)
 
 
 async def end(tx: Transaction, account_id: str, cause: Cause, *, now: datetime) -> bool:
@@ -72,7 +71,7 @@ async def expired_causes(tx: Transaction, account_id: str, today: date) -> Seque
 
 async def record(tx: Transaction, account_id: str, change: Change) -> None:
     """Add a change to the history of the account (rule 20)."""
-    await tx.run("standing.record", **values_of("standing.record", change, account_id=account_id))
+    await run_with(tx, "standing.record", change, account_id=account_id)
 
 
 async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:

@@ -11,7 +11,7 @@ from typing import Final, Literal, NamedTuple
 
 from messages.message import normalise_address
 from store.contract import Row, Transaction
-from store.fields import read, values_of
+from store.fields import read, run_with
 from store.paging import paged
 
 Kind = Literal["pharmacy", "practitioner", "veterinarian"]
@@ -87,8 +87,7 @@ class OverdueDispenser:
 
 async def register(tx: Transaction, one: Dispenser, *, on: date, seq: int) -> None:
     """Store the data of a dispenser and replace earlier data. How far it reported changes only if it had closed."""
-    values = values_of("dispensers.put", one, submitters=json.dumps(one.submitters), registered_on=on, seq=seq)
-    await tx.run("dispensers.put", **values)
+    await run_with(tx, "dispensers.put", one, submitters=json.dumps(one.submitters), registered_on=on, seq=seq)
     await tx.run("dispensers.forget_numbers", dispenser=one.dispenser)
     await tx.insert_all("dispensers.put_number", [(number, one.dispenser) for number in one.numbers])
     await tx.run("dispensers.forget_submitters", dispenser=one.dispenser)

@@ -9,7 +9,7 @@ from typing import Literal
 
 from messages.conduct import Finding, What
 from store.contract import Conflict, Transaction
-from store.fields import read, values_of
+from store.fields import read, run_with, values_of
 from store.paging import Key, paged
 
 State = Literal["open", "referred", "closed"]
@@ -88,7 +88,7 @@ async def store_step(tx: Transaction, after: Case, step: Step, *, outcome: Findi
         Conflict: Another step was stored since the case was read. Read it again and decide again.
     """
     closed_at = None if outcome is None else step.at
-    moved = await tx.run("conduct.move", **values_of("conduct.move", after, outcome=outcome, closed_at=closed_at))
+    moved = await run_with(tx, "conduct.move", after, outcome=outcome, closed_at=closed_at)
     if not moved:
         raise Conflict("Another step of this case was stored first.")
     after = replace(after, revision=after.revision + 1)
@@ -104,5 +104,4 @@ async def open_cases(tx: Transaction, *, page: int = 500) -> AsyncIterator[Seque
 
 
 async def _record(tx: Transaction, case: Case, step: Step) -> None:
-    values = values_of("conduct.record", step, case, case_no=case.no, acted_at=step.at)
-    await tx.run("conduct.record", **values)
+    await run_with(tx, "conduct.record", step, case, case_no=case.no, acted_at=step.at)

@@ -9,7 +9,7 @@ from typing import Literal
 
 from messages.ticket import Category, TicketOpened
 from store.contract import Conflict, Transaction, as_text
-from store.fields import read, values_of
+from store.fields import read, run_with, values_of
 
 State = Literal["open", "resolved", "closed"]
 Act = Literal[
@@ -83,7 +83,7 @@ async def store_step(tx: Transaction, after: Ticket, step: Step) -> Ticket:
     Raises:
         Conflict: Another step was stored since the ticket was read. Read it again and decide again.
     """
-    moved = await tx.run("tickets.move", **values_of("tickets.move", after))
+    moved = await run_with(tx, "tickets.move", after)
     if not moved:
         raise Conflict("Another step of this ticket was stored first.")
     after = replace(after, revision=after.revision + 1)
@@ -104,5 +104,4 @@ async def subject_of(tx: Transaction, number: str) -> str | None:
 
 
 async def _record(tx: Transaction, ticket: Ticket, step: Step) -> None:
-    values = values_of("tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)
-    await tx.run("tickets.record", **values)
+    await run_with(tx, "tickets.record", step, ticket, ticket_no=ticket.no, acted_at=step.at)

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from messages.history import Period
 from store.contract import Row, Transaction, as_text
-from store.fields import read, values_of
+from store.fields import read, run_with
 from store.paging import Key, paged
 
 
@@ -84,8 +84,7 @@ class Copy:
 
 async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | None:
     """Store a request and return it with its number. Return None if its id was used before."""
-    values = values_of("history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq)
-    if not await tx.run("history.insert", **values):
+    if not await run_with(tx, "history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq):
         return None
     if request.other_names:
         await tx.run("history.set_other_names", request_id=request.request_id, other_names=request.other_names)
@@ -126,7 +125,7 @@ async def decide(
 ) -> None:
     """Store an administrator's decision on an investigator's request, and the period of the report."""
     more = {"state": state, "decided_by": by, "decided_at": now, "reason": reason, "collect_until": collect_until}
-    await tx.run("history.decide", **values_of("history.decide", period, request_id=request_id, **more))
+    await run_with(tx, "history.decide", period, request_id=request_id, **more)
 
 
 async def listed(tx: Transaction, account_id: str, *, before: int, most: int) -> Sequence[Request]:
@@ -202,7 +201,7 @@ async def searches_since(tx: Transaction, requester_id: str, *, now: datetime, m
 
 async def keep_copy(tx: Transaction, copy: Copy, *, seq: int) -> None:
     """Store an answer as it was sent."""
-    await tx.run("history.keep_copy", **values_of("history.keep_copy", copy, seq=seq))
+    await run_with(tx, "history.keep_copy", copy, seq=seq)
 
 
 async def copies(tx: Transaction, request_id: str) -> Sequence[Copy]:

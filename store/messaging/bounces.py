@@ -10,7 +10,7 @@ from typing import Literal
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_text
-from store.fields import values_of
+from store.fields import run_with
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,13 +29,13 @@ class Bounce:
 async def record(tx: Transaction, bounce: Bounce) -> None:
     """Store an event. It is kept for ever."""
     key = normalise_address(bounce.address)
-    await tx.run("bounces.record", **values_of("bounces.record", bounce, address_key=key, acted_at=bounce.at))
+    await run_with(tx, "bounces.record", bounce, address_key=key, acted_at=bounce.at)
 
 
 async def mark(tx: Transaction, bounce: Bounce) -> bool:
     """Stop all e-mail to an address. Return False if a later event already decided about it."""
     key = normalise_address(bounce.address)
-    return await tx.run("bounces.mark", **values_of("bounces.mark", bounce, address_key=key, bounced_at=bounce.at)) > 0
+    return await run_with(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at) > 0
 
 
 async def restore(tx: Transaction, address: str, now: datetime) -> bool:

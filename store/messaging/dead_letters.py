@@ -11,7 +11,7 @@ from typing import Literal
 from messages.envelope import Envelope
 from messages.errors import FieldFault
 from store.contract import Row, Transaction, as_text
-from store.fields import values_of
+from store.fields import run_with, values_of
 from store.messaging import inbox
 from store.messaging.deferred import cause_of, envelope_of
 from store.messaging.deferred import put as put_deferred
@@ -148,13 +148,8 @@ async def discard(tx: Transaction, no: int, *, operator: Operator, why: str, now
 
 
 async def _resolve(tx: Transaction, no: int, state: str, *, operator: Operator, why: str, now: datetime) -> bool:
-    resolved = await tx.run(
-        "dead_letters.resolve",
-        no=no,
-        state=state,
-        resolved_at=as_text(now),
-        resolved_by=operator.name,
-        resolved_why=why,
+    resolved = await run_with(
+        tx, "dead_letters.resolve", no=no, state=state, resolved_at=now, resolved_by=operator.name, resolved_why=why
     )
     if resolved:
         await record_act(tx, f"dead letter {state}", f"dead letter {no}", operator=operator, why=why, now=now)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Transaction, as_moment, as_text
+from store.fields import run_with
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,9 +19,7 @@ class Sealing:
 
 async def first(tx: Transaction, sender: str, message_id: str, new: Sealing) -> Sealing:
     """Return the first sealing of a message. If it has none, ``new`` is stored and returned."""
-    await tx.run(
-        "sealings.add", sender=sender, message_id=message_id, key_id=new.key_id, sealed_at=as_text(new.sealed_at)
-    )
+    await run_with(tx, "sealings.add", new, sender=sender, message_id=message_id)
     row = await tx.row("sealings.one", sender=sender, message_id=message_id)
     return new if row is None else Sealing(row["key_id"], as_moment(row["sealed_at"]))
 

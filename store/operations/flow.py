@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from store.contract import Transaction, as_moment, as_text
-from store.fields import read
+from store.fields import read, run_with
 
 SLOT: Final = timedelta(minutes=5)
 KEPT: Final = timedelta(days=8)
@@ -51,16 +51,9 @@ async def beat(tx: Transaction, process: Process, counts: Counts) -> None:
     # In the order of the key, so that two processes on PostgreSQL never wait for each other.
     rows = [(slot, kind, outcome, number) for (kind, outcome), number in sorted(counts.items()) if number]
     await tx.insert_all("flow.add", rows)
-    await tx.run(
-        "flow.beat",
-        machine=process.machine,
-        roles=" ".join(process.roles),
-        version=process.version,
-        started_at=as_text(process.started_at),
-        seen_at=as_text(now),
-        queues=json.dumps({name: as_text(at) for name, at in process.queues.items()}),
-        stopped_at=as_text(now) if process.is_stopped else None,
-    )
+    queues = json.dumps({name: as_text(at) for name, at in process.queues.items()})
+    stopped_at = now if process.is_stopped else None
+    await run_with(tx, "flow.beat", process, roles=" ".join(process.roles), queues=queues, stopped_at=stopped_at)
     await tx.run("flow.forget", before=as_text(now - KEPT))
     await tx.run("flow.forget_processes", before=as_text(now - KEPT))
 

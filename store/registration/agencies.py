@@ -9,7 +9,7 @@ from datetime import date, datetime
 from messages.approval import ApprovalAgencyListReceived
 from messages.message import normalise_address
 from store.contract import Transaction
-from store.fields import values_of
+from store.fields import run_with, values_of
 from store.paging import paged
 
 
@@ -66,8 +66,7 @@ async def delisted_accounts(tx: Transaction, *, page: int = 500) -> AsyncIterato
 async def train(tx: Transaction, registration_id: str, *, trained_on: date, by: str, now: datetime) -> bool:
     """Store a completed training. Return False if there is one already."""
     dates = {"trained_on": trained_on, "recorded_at": now}
-    values = values_of("agencies.train", registration_id=registration_id, recorded_by=by, **dates)
-    return await tx.run("agencies.train", **values) == 1
+    return await run_with(tx, "agencies.train", registration_id=registration_id, recorded_by=by, **dates) == 1
 
 
 async def is_trained(tx: Transaction, account_id: str) -> bool:

@@ -10,7 +10,7 @@ from typing import Literal
 from messages.approval import ApprovalDocumentJudged
 from messages.registration import RegistrationDocumentReceived
 from store.contract import Row, Transaction
-from store.fields import values_of
+from store.fields import run_with, values_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,9 +24,9 @@ class Document:
 
 async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq: int) -> bool:
     """Store a reference to a document. Return False if the registration already has a document with this id."""
-    is_new = await tx.run("documents.insert", **values_of("documents.insert", message, seq=seq)) == 1
+    is_new = await run_with(tx, "documents.insert", message, seq=seq) == 1
     if is_new and message.administrator is not None:
-        await tx.run("documents.added_by", **values_of("documents.added_by", message, added_by=message.administrator))
+        await run_with(tx, "documents.added_by", message, added_by=message.administrator)
     return is_new
 
 

@@ -11,7 +11,7 @@ from typing import Literal
 from messages.message import normalise_address
 from messages.registration import Applicant, RegistrationSubmitted
 from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import read, values_of
+from store.fields import read, run_with, values_of
 from store.paging import Key, paged
 
 Closed = Literal["approved", "rejected", "withdrawn", "expired"]
@@ -78,25 +78,13 @@ async def insert(
     seq: int,
 ) -> None:
     """Store a new registration with the accepted terms (rule 1). ``role`` is the name in the table of roles."""
-    await tx.run(
-        "registrations.insert",
-        registration_id=message.registration_id,
-        email=message.email,
-        email_key=normalise_address(message.email),
-        role=role,
-        state=state,
-        first_name=message.applicant.first_name,
-        last_name=message.applicant.last_name,
-        applicant=message.applicant.model_dump_json(exclude_none=True),
-        supervisors=" ".join(message.supervisors),
-        password_hash=password_hash,
-        terms_version=message.consent.terms_version,
-        terms_agreed_at=as_text(message.consent.agreed_at),
-        verification_hash=verification_hash,
-        verification_ends_at=as_text(verification_ends_at),
-        submitted_at=as_text(now),
-        seq=seq,
-    )
+    form, consent = message.applicant, message.consent
+    await run_with(
+        tx, "registrations.insert", message, form, consent, email_key=normalise_address(message.email), role=role, state=state,
+        applicant=form.model_dump_json(exclude_none=True), supervisors=" ".join(message.supervisors),
+        password_hash=password_hash, terms_agreed_at=consent.agreed_at, verification_hash=verification_hash,
+        verification_ends_at=verification_ends_at, submitted_at=now, seq=seq,
+    )  # fmt: skip
 
 
 async def get(tx: Transaction, registration_id: str) -> Registration | None:
@@ -112,7 +100,7 @@ async def save(tx: Transaction, changed: Registration) -> bool:
     """Store the changes of a registration. Return False if it changed or was decided since it was read."""
     form = changed.applicant
     written = form.model_dump_json(exclude_none=True)
-    return await tx.run("registrations.save", **values_of("registrations.save", changed, form, applicant=written)) == 1
+    return await run_with(tx, "registrations.save", changed, form, applicant=written) == 1
 
 
 async def decide(

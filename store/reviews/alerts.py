@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple
 
 from messages.patient import PatientAlertPosted
 from store.contract import Row, Transaction, as_text
-from store.fields import read, values_of
+from store.fields import read, run_with
 from store.operations.audit import Operator, record_act
 from store.paging import paged
 from store.reviews import patients
@@ -49,7 +49,7 @@ async def post(
 ) -> bool:
     """Store an alert with its author. Return False if it exists already."""
     more = {"patient_key": patient_key, "part": part, "author_id": message.author, "posted_at": now, "seq": seq}
-    return await tx.run("alerts.post", **values_of("alerts.post", message, **more)) == 1
+    return await run_with(tx, "alerts.post", message, **more) == 1
 
 
 async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:

@@ -8,7 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, as_text
+from store.contract import Transaction
+from store.fields import run_with
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,17 +91,10 @@ async def lock_decisions(tx: Transaction) -> None:
 
 async def record_decision(tx: Transaction, act: str, key: str, *, was: str, becomes: str, decision: Decision) -> None:
     """Add a decision to the history."""
-    await tx.run(
-        "patients.note",
-        act=act,
-        patient_key=key,
-        from_patient_id=was,
-        to_patient_id=becomes,
-        decided_by=decision.by,
-        reason=decision.reason,
-        decided_at=as_text(decision.now),
-        seq=decision.seq,
-    )
+    await run_with(
+        tx, "patients.note", decision, act=act, patient_key=key, from_patient_id=was, to_patient_id=becomes,
+        decided_by=decision.by, decided_at=decision.now,
+    )  # fmt: skip
 
 
 async def resolve(tx: Transaction, key: str, part: str) -> tuple[bool, str]:

@@ -13,7 +13,7 @@ from messages.registration import Applicant
 from store.accounts import credentials
 from store.accounts.credentials import CredentialStatus, normalise_number
 from store.contract import Transaction, as_moment, as_text
-from store.fields import read, values_of
+from store.fields import read, run_with
 
 IMPORT: Final = "import"
 """Who approved an imported account, and who suspended it."""
@@ -37,11 +37,11 @@ async def insert_account(
         "applicant": form.model_dump_json(exclude_none=True), "facility": form.employer_name or "",
     }  # fmt: skip
     for statement in ("imports.registration", "imports.account"):
-        await tx.run(statement, **values_of(statement, form, **facts))
+        await run_with(tx, statement, form, **facts)
     await credentials.set_numbers(tx, row.account_id, form)
     for name, document in (("identity_form", row.identity_form), ("photo_id", row.photo_id)):
         if document is not None:
-            await tx.run("imports.document", **values_of("imports.document", document, document=name, **facts))
+            await run_with(tx, "imports.document", document, document=name, **facts)
 
 
 async def insert_link(
