@@ -56,7 +56,6 @@ class FromUser(Message):
 
     builds_on = "account_id"
     about = "account_id"
-    acted_by = person(account_id="account_holders")
     rights = allow(account_id="holder")
     refusals = codes("account_closed", "account_unknown")
 
@@ -68,7 +67,6 @@ class FromAdministrator(Message):
 
     builds_on = "account_id"
     about = "account_id"
-    acted_by = person(administrator="administrators")
     rights = allow(administrator="administrator", never_own="account")
     refusals = codes("account_unknown", "not_an_administrator", "own_account")
 
@@ -312,7 +310,6 @@ class AccountTermsPublished(Message):
     """An administrator publishes new terms of use, which take effect on a date (rule 26). ``text`` is what users read."""
 
     about = "version"
-    acted_by = person(administrator="administrators")
     rights = allow(administrator="administrator")
     refusals = codes("not_an_administrator", "version_exists")
     events = publishes("account.terms_published")

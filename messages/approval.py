@@ -19,7 +19,6 @@ from messages.message import (
     ShortLine,
     codes,
     from_text,
-    person,
     plain_line,
     publishes,
 )
@@ -35,7 +34,6 @@ class FromAdministrator(Message):
 
     builds_on = "registration_id"
     about = "registration_id"
-    acted_by = person(administrator="administrators")
     rights = allow(administrator="administrator", never_own="registration")
     refusals = codes("not_an_administrator", "not_pending", "own_registration", "registration_unknown")
 
@@ -48,7 +46,6 @@ class ApprovalSupervisorDecided(Message):
 
     builds_on = "registration_id"
     about = "registration_id"
-    acted_by = person(supervisor="supervisors")
     rights = allow(supervisor="supervisor")
     refusals = codes("not_a_supervisor", "not_pending", "nothing_asked", "registration_unknown", "supervisor_unknown")
     events = publishes("approval.supervisor_decided")
@@ -114,7 +111,6 @@ class ApprovalAgencyListReceived(Message):
     """An agency sent a new list of people who may apply (rule 8)."""
 
     about = "agency"
-    acted_by = person(administrator="administrators")
     rights = allow(administrator="administrator")
     refusals = codes("in_the_future", "not_an_administrator", "superseded")
     events = publishes("approval.agency_list_received")
@@ -142,7 +138,6 @@ class ApprovalAdminAuthorised(Message):
 
     builds_on = "registration_id"
     about = "registration_id"
-    acted_by = person(programme_manager="administrators")
     rights = allow(programme_manager="programme_manager", never_own="registration")
     refusals = codes(
         "not_an_administrator", "not_needed", "not_pending", "not_the_programme_manager", "own_registration",

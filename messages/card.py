@@ -6,7 +6,7 @@ from typing import Annotated
 
 from messages.formats import Format
 from messages.history import AnswerKey
-from messages.message import Day, Items, Message, Moment, Part, Reference, codes, from_text, person
+from messages.message import Day, Items, Message, Moment, Part, Reference, codes, from_text
 from messages.results import StoredCards
 from messages.rights import allow
 
@@ -43,7 +43,6 @@ class CardChecked(Message):
     """A user of the registry asks whether a card is valid (rule 101). The answer is encrypted like a history."""
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="card_checker")
     refusals = codes("account_not_active", "no_cards", "no_reply_to", "not_valid", "too_old")
 

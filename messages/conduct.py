@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from messages.message import Email, Line, Message, OrBlank, Prose, Reference, ShortLine, codes, person, publishes
+from messages.message import Email, Line, Message, OrBlank, Prose, Reference, ShortLine, codes, publishes
 from messages.results import NewConductCase
 from messages.rights import allow
 
@@ -20,7 +20,6 @@ class FromAdministrator(Message):
 
     builds_on = "case_id"
     about = "case_id"
-    acted_by = person(actor="administrators")
     rights = allow(actor="administrator", never_own="case")
     refusals = codes("case_unknown", "not_an_administrator", "own_case")
 
@@ -35,7 +34,6 @@ class ConductReported(Message):
     """
 
     about = "case_id"
-    acted_by = person(reporter_email="anyone")
     rights = allow(reporter_email="anyone")
     refusals = codes("case_exists")
     events = publishes("conduct.reported")

@@ -15,7 +15,6 @@ class DelegateLinked(Message):
     """
 
     about = "delegate"
-    acted_by = person(delegate="account_holders", supervisor="supervisors")
     rights = allow(delegate="delegate", supervisor="supervisor")
     refusals = codes("already_linked", "delegate_unknown", "not_a_delegate", "not_a_supervisor", "supervisor_unknown")
     events = publishes("delegate.linked")
@@ -32,7 +31,6 @@ class DelegateDecided(Message):
     """
 
     about = "delegate"
-    acted_by = person(supervisor="supervisors")
     rights = allow(supervisor="supervisor")
     refusals = codes("delegate_unknown", "not_a_delegate", "not_a_supervisor", "nothing_asked", "supervisor_unknown")
     events = publishes("delegate.decided")
@@ -68,7 +66,6 @@ class DelegateConfirmed(Message):
     """A supervisor confirmed the whole list of delegates: the approved rows of the list ``delegates`` (rule 23)."""
 
     about = "supervisor"
-    acted_by = person(supervisor="supervisors")
     rights = allow(supervisor="supervisor")
     refusals = codes("not_a_supervisor", "roster_differs", "supervisor_unknown")
     events = publishes("delegate.confirmed")

@@ -44,7 +44,6 @@ from messages.message import (
     Part,
     Reference,
     codes,
-    person,
     publishes,
 )
 from messages.results import RecordVerdict, SubmissionReport
@@ -78,8 +77,7 @@ class DispensationFileUploaded(Message):
     model_config = ConfigDict(val_json_bytes="base64", ser_json_bytes="base64")
 
     about = ""
-    acted_by = person(contact="anyone")  # naming the person only narrows what the sender may do
-    rights = allow(contact="contact")
+    rights = allow(contact="contact")  # naming the person only narrows what the sender may do
     refusals = codes("account_not_active", "not_your_pharmacy", *DispensationFileSubmitted.refusals)
     events = publishes("submission.processed")
     returns = SubmissionReport
@@ -109,7 +107,6 @@ class DispensationZeroReported(Message):
     """
 
     about = "dispenser"
-    acted_by = person(contact="anyone")
     rights = allow(contact="contact")
     refusals = codes(
         "account_not_active", "dispenser_unknown", "file_failed", "in_the_future", "not_your_pharmacy",

@@ -20,7 +20,6 @@ from messages.message import (
     Zip,
     codes,
     from_text,
-    person,
     publishes,
 )
 from messages.registration import Sha256
@@ -122,7 +121,6 @@ class HistoryRequested(Message):
     """
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="history_reader", is_query=True)
     refusals = codes(
         "account_not_active", "field_missing", "no_active_case", "no_name", "no_queries", "no_reply_to",
@@ -155,7 +153,6 @@ class HistoryPersonChosen(Message):
     """
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="request_reader")
     refusals = codes(
         "account_not_active", "list_expired", "no_active_case", "no_queries", "not_a_delegate", "not_linked",
@@ -176,7 +173,6 @@ class HistoryRequestDecided(Message):
     """
 
     about = "request_id"
-    acted_by = person(administrator="administrators")
     rights = allow(administrator="administrator", never_own="request")
     refusals = codes("not_an_administrator", "nothing_to_decide", "own_request")
 
@@ -191,7 +187,6 @@ class HistoryReportCollected(Message):
     """An investigator collects the report of an approved request (rules 96, 97)."""
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="request_reader", is_query=True)
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_approved", "not_linked", "not_valid",
@@ -213,7 +208,6 @@ class HistoryActivityRequested(Message):
     """
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="history_reader", is_query=True)
     refusals = codes(
         "account_not_active", "field_missing", "no_numbers", "no_queries", "no_reply_to", "not_answered", "not_valid",
@@ -243,7 +237,6 @@ class HistoryCopyRequested(Message):
     """An administrator makes the patient's own copy, after checking who the patient is (rule 104)."""
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="history_reader", is_query=True)
     refusals = codes(
         "account_not_active", "no_name", "no_queries", "no_reply_to", "not_a_birth_date", "not_an_administrator",
@@ -268,7 +261,6 @@ class HistoryReportReopened(Message):
     """
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="request_reader")
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_answered", "not_linked",
@@ -291,7 +283,6 @@ class HistoryRequestsListed(Message):
     can still be done with it.
     """
 
-    acted_by = person(requester="account_holders")
     rights = allow(requester="user")
     refusals = codes("account_not_active", "no_active_case", "not_an_administrator", "not_linked", "not_valid")
 

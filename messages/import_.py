@@ -38,7 +38,6 @@ from messages.message import (
     Reference,
     Result,
     ShortLine,
-    person,
 )
 from messages.patient import IdentifyingFacts
 from messages.registration import Applicant, MediaType, Sha256
@@ -82,7 +81,6 @@ class ImportStarted(Message):
     """An operator begins an import. The audit trail keeps who it is, and why."""
 
     about = ""
-    acted_by = person()
     rights = allow()
     returns = StartedImport
     sample = '{"what": "accounts", "operator": "robin", "why": "Switch from the earlier system"}'
@@ -106,7 +104,6 @@ class ImportInvitations(Message):
     """
 
     about = ""
-    acted_by = person()
     rights = allow()
     returns = PlannedInvitations
     sample = '{"per_day": 2000}'
@@ -121,7 +118,6 @@ class Batch(Message):
     """The base class of messages with rows of one table."""
 
     about = ""
-    acted_by = person()
     rights = allow()
     returns = ImportedRows
     can_refusal_lapse: ClassVar[bool] = True

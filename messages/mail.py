@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Annotated, Literal
 
 from messages.formats import Format
-from messages.message import Email, Message, Moment, Prose, codes, person
+from messages.message import Email, Message, Moment, Prose, codes
 from messages.rights import allow
 
 Permanence = Literal["permanent", "transient"]
@@ -32,7 +32,6 @@ class MailAddressRestored(Message):
     """An administrator says that an address accepts e-mail again."""
 
     about = "address"
-    acted_by = person(actor="administrators")
     rights = allow(actor="administrator")
     refusals = codes("address_not_marked", "not_an_administrator")
 

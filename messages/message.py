@@ -30,7 +30,7 @@ import messages
 from messages.envelope import JSON
 from messages.formats import Format
 from messages.identifiers import FIRST_YEAR
-from messages.rights import Rights
+from messages.rights import Rights, Standing
 from messages.typed import (
     PHONE_ADVICE,
     PHONE_PATTERN,
@@ -56,6 +56,13 @@ _SEALED = re.compile(r"(?=.{64,4096}\Z)[a-z0-9-]{1,32}\.[A-Za-z0-9_-]+")
 Group = Literal["applicants", "account_holders", "supervisors", "administrators"]
 """The groups of people for whom a broker user may send messages (rule 61). Administrators include support staff."""
 GROUPS: tuple[Group, ...] = get_args(Group)
+
+_GROUP_OF: Mapping[Standing, Group | Literal["anyone"]] = {
+    "anyone": "anyone", "contact": "anyone", "applicant": "applicants", "applicant_or_user": "applicants",
+    "supervisor": "supervisors", "staff": "administrators", "administrator": "administrators",
+    "programme_manager": "administrators",
+}  # fmt: skip
+"""The group that a standing implies. People of all other standings are account holders."""
 
 
 def person(**groups: Group | Literal["anyone"]) -> Mapping[str, Group | Literal["anyone"]]:
@@ -102,10 +109,11 @@ class Message(BaseModel):
     acted_by: ClassVar[Mapping[str, Group | Literal["anyone"]]] = person()
     """The field with the acting person, and that person's group. Empty: the sender acts itself.
 
+    It follows from ``rights``. Set it only if a group is another than the standing implies. Subclasses keep that group.
     If there are two fields, the field ``by`` says who acts. Without ``by``, it is the field that has a value.
     """
     rights: ClassVar[Rights | None] = None
-    """What each person of ``acted_by`` must be, and whom the message decides on. The workers do not start without it."""
+    """What each acting person must be, and whom the message decides on. The workers do not start without it."""
     refusals: ClassVar[Mapping[str, tuple[str, str] | None]] = codes()
     """The codes with which the handler refuses, defers or partly accepts the message. Those of base classes count too."""
     events: ClassVar[Mapping[str, Mapping[str, str] | None]] = publishes()
@@ -140,8 +148,13 @@ class Message(BaseModel):
 
     @classmethod
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
-        """Set the kind from the names of the class and its module."""
+        """Set the kind from the names of the class and its module, and ``acted_by`` from ``rights``."""
         super().__pydantic_init_subclass__(**kwargs)
+        if (rights := vars(cls).get("rights")) is not None and "acted_by" not in vars(cls):
+            implied = {
+                field: _GROUP_OF.get(standing, "account_holders") for field, standing in rights.standings.items()
+            }
+            cls.acted_by = person(**{field: cls.acted_by.get(field, group) for field, group in implied.items()})
         family = cls.__module__.rpartition(".")[2].removesuffix("_")  # `import` is a word of Python
         rest = cls.__name__.removeprefix(class_prefix(family))
         if rest == cls.__name__ or not rest:

@@ -8,7 +8,7 @@ from pydantic import Field, model_validator
 
 from messages.formats import Format
 from messages.history import AnswerKey
-from messages.message import Day, Email, Items, Message, OrBlank, Part, Prose, Reference, ShortLine, Zip, codes, person
+from messages.message import Day, Email, Items, Message, OrBlank, Part, Prose, Reference, ShortLine, Zip, codes
 from messages.results import MergedPatient, OnePatient, SeparatePatients
 from messages.rights import allow
 
@@ -51,7 +51,6 @@ class FromAdministrator(Message):
     """The base class of decisions about the ids of patients."""
 
     about = "patient_id"
-    acted_by = person(administrator="administrators")
     rights = allow(administrator="administrator")
     refusals = codes("not_an_administrator")
 
@@ -138,7 +137,6 @@ class PatientMixReported(Message):
     """
 
     about = "request_id"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="user")
     refusals = codes("account_not_active", "no_report", "request_unknown")
 
@@ -153,7 +151,6 @@ class PatientProposalsListed(Message):
     The answer is encrypted, and shows both persons side by side. ``before`` is the last number of the page before.
     """
 
-    acted_by = person(administrator="administrators")
     rights = allow(administrator="administrator")
     refusals = codes("not_an_administrator", "not_valid", "too_many_fills")
 
@@ -170,7 +167,6 @@ class PatientAlertPosted(Message):
     """
 
     about = "alert_id"
-    acted_by = person(author="account_holders")
     rights = allow(author="user")
     refusals = codes("account_not_active", "alert_exists", "told_apart")
 
@@ -188,7 +184,6 @@ class PatientAlertWithdrawn(Message):
     """
 
     about = "alert_id"
-    acted_by = person(author="account_holders", administrator="administrators")
     rights = allow(author="user", administrator="administrator")
     refusals = codes(
         "account_not_active", "alert_unknown", "alert_withdrawn", "not_an_administrator", "not_the_author",

@@ -87,7 +87,6 @@ class FromApplicant(Message):
 
     builds_on = "registration_id"
     about = "registration_id"
-    acted_by = person(registration_id="applicants")
     rights = allow(registration_id="applicant")
     refusals = codes("not_pending", "registration_unknown")
 
@@ -163,7 +162,6 @@ class RegistrationDocumentReceived(FromApplicant):
     If it came by fax or e-mail, ``administrator`` is who added it.
     """
 
-    acted_by = person(administrator="administrators", registration_id="applicants")
     rights = allow(administrator="administrator", registration_id="applicant", never_own="registration")
     refusals = codes("document_exists", "not_an_administrator", "own_registration")
     events = publishes("registration.document_received")

@@ -25,7 +25,6 @@ class ReviewRecorded(Message):
     """
 
     about = "patient"
-    acted_by = person(reviewer="account_holders")
     rights = allow(reviewer="reviewer")
     refusals = codes(
         "account_not_active", "in_the_future", "no_fills_yet", "no_reviews", "not_a_delegate", "not_linked",
@@ -46,7 +45,6 @@ class ReviewRequested(Message):
     """
 
     about = "patient"
-    acted_by = person(requester="account_holders")
     rights = allow(requester="record_reader", is_query=True)
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_linked", "supervisor_missing",

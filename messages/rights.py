@@ -43,7 +43,7 @@ Subject = Literal["account", "registration", "case", "request"]
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """Who may send a kind: the standing for each field of ``acted_by``."""
+    """Who may send a kind: the standing for each field with an acting person."""
 
     standings: Mapping[str, Standing]
     never_own: Subject | None = None
@@ -53,5 +53,5 @@ class Rights:
 
 
 def allow(*, never_own: Subject | None = None, is_query: bool = False, **standings: Standing) -> Rights:
-    """Name each field of ``acted_by`` with the standing of its person. Without a field, the sender acts itself."""
+    """Name each field with an acting person, and that person's standing. Without a field, the sender acts itself."""
     return Rights(MappingProxyType(standings), never_own, is_query)

@@ -7,7 +7,7 @@ from datetime import date
 from typing import Annotated, Literal
 
 from messages.formats import Format
-from messages.message import Email, Message, Reference, Result, Sealed, codes, person, publishes
+from messages.message import Email, Message, Reference, Result, Sealed, codes, publishes
 from messages.results import RefusedLogin
 from messages.rights import allow
 
@@ -80,7 +80,6 @@ class SessionChecked(Message):
     """A portal asks who uses a session, before each page. That counts as activity (rule 120)."""
 
     about = ""
-    acted_by = person()
     rights = allow()
     refusals = codes(session_over=("The session is unknown, or it has ended.", "Let the user sign in again."))
     returns = SignedIn
@@ -93,7 +92,6 @@ class SessionEnded(Message):
     """A user signed out. It is accepted even if the session is over (rule 120)."""
 
     about = ""
-    acted_by = person()
     rights = allow()
     sample = SessionChecked.sample
 
@@ -107,7 +105,6 @@ class SessionCodeEntered(Message):
     """
 
     about = ""
-    acted_by = person()
     rights = allow()
     refusals = codes("code_not_readable", "code_unusable", "code_wrong", "locked", "session_over")
     events = publishes("account.locked")
@@ -126,7 +123,6 @@ class SessionLinkRequested(Message):
     """
 
     about = "address"
-    acted_by = person(address="anyone")
     rights = allow(address="anyone")
     refusals = codes("too_many_requests")
     sample = '{"address": "robin@example.org"}'
@@ -138,7 +134,6 @@ class SessionLinkOpened(Message):
     """Someone opened a one-time link. Its session has only the tickets and pharmacy reports of the address (rule 121)."""
 
     about = "link_id"
-    acted_by = person(link_id="anyone")
     rights = allow(link_id="anyone")
     refusals = codes("link_not_valid", "session_in_use", "session_over", "token_not_readable")
     returns = SignedIn

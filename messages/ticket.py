@@ -18,7 +18,6 @@ from messages.message import (
     Prose,
     Reference,
     codes,
-    person,
     publishes,
 )
 from messages.results import NewTicket
@@ -33,7 +32,6 @@ class FromStaff(Message):
 
     builds_on = "ticket_id"
     about = "ticket_id"
-    acted_by = person(actor="administrators")
     rights = allow(actor="staff")
     refusals = codes("not_an_administrator", "ticket_unknown")
 
@@ -45,7 +43,6 @@ class TicketOpened(Message):
     """Someone reports a problem to the help desk (rules 70 and 74)."""
 
     about = "ticket_id"
-    acted_by = person(requester_email="anyone")
     rights = allow(requester_email="anyone")
     refusals = codes("ticket_exists")
     events = publishes("ticket.opened")
@@ -133,7 +130,6 @@ class TicketReplyReceived(Message):
 
     builds_on = "ticket_id"
     about = "ticket_id"
-    acted_by = person(requester_email="anyone")
     rights = allow(requester_email="anyone")
     refusals = codes(
         "reopening_over",

@@ -118,7 +118,7 @@ def _decided(kind, body):
     model, sample = kinds()[kind], json.loads(body)
     own = {name for one in model.__mro__ if one is not Message for name in vars(one)}
     assert {"about", "acted_by"} <= own, (
-        f'Set both on {place_of(kind)}; `about = ""` and `acted_by = person()` mean none.'
+        f'Set `about` and `rights` on {place_of(kind)}; `about = ""` and `rights = allow()` mean none.'
     )
     named = {*model.acted_by, model.about} - {""}
     assert named <= model.model_fields.keys(), f"`about` and `acted_by` of {place_of(kind)} must name its fields."
