@@ -18,8 +18,10 @@ from workers.web.templates import load_templates
 @cache
 def templates() -> Environment:
     """Return the environment. Everything is escaped, and a missing fact is an error."""
-    filters = {"day": _day, "moment": _moment, "size": wording.size, "plain": wording.plain, "labeled": _labeled}
-    return load_templates("workers.portal", filters)
+    return load_templates(
+        "workers.portal",
+        {"day": _day, "moment": _moment, "size": wording.size, "plain": wording.plain, "labeled": _labeled},
+    )
 
 
 @pass_context

@@ -60,9 +60,8 @@ async def cause_page(visit: Visit) -> Response:
     rows = await visit.site.store.read(lambda tx: dead_letters.newest_of_cause(tx, cause, most=_LISTED_MAX))
     failures, number = _Failures(failed, retried), failed.count if failed else 0
     kind = shown.kind(failures.newest.kind)
-    title = (
-        f"{shown.counted(number, f'{kind} message')} failed" if number else f"{kind} messages fail and are tried again"
-    )
+    counted = shown.counted(number, f"{kind} message")
+    title = f"{counted} failed" if number else f"{kind} messages fail and are tried again"
     rehearsal, tried = visit.site.rehearsals.get(cause), visit.site.tries.get(cause)
     return await visit.page(
         "cause", title, failures=failures, number=number, rows=rows, upto=max((row["no"] for row in rows), default=0),

@@ -266,6 +266,13 @@ def test_a_page_refuses_plain_text() -> None:
         shown.finalize(SECRET)
 
 
+async def test_a_template_shows_the_text_of_a_row_only_through_a_filter(desk):
+    row = {"reply": "550 <bo@example.org>"}
+    assert desk.site.templates.from_string("{{ row.reply|words }}").render(row=row) == "550 &lt;b***@example.org&gt;"
+    with pytest.raises(TypeError, match="may not show a str"):
+        desk.site.templates.from_string("{{ row.reply }}").render(row=row)
+
+
 async def test_an_operator_tries_waiting_emails_now(desk):
     await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
     await desk.sign_in()
