@@ -39,6 +39,12 @@ async def run_with(tx: Transaction, statement: str, /, *objects: object, **more:
     return await tx.run(statement, **values_of(statement, *objects, **more))
 
 
+async def count_with(tx: Transaction, statement: str, /, **more: object) -> int:
+    """Return the column ``number`` of a query that always has one row. Times and dates are converted as in ``values_of``."""
+    (row,) = await tx.rows(statement, **values_of(statement, **more))
+    return int(row["number"])
+
+
 def _field(name: str, objects: tuple[object, ...]) -> object:
     for one in objects:
         if hasattr(one, name):

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_text
-from store.fields import read
+from store.fields import count_with, read
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,9 +20,7 @@ class EntryLink:
 
 async def count_requests(tx: Transaction, address: str, moment: datetime) -> int:
     """Return how often an address asked for a link since a moment."""
-    row = await tx.row("entry_links.asked_since", address_key=normalise_address(address), moment=as_text(moment))
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "entry_links.asked_since", address_key=normalise_address(address), moment=moment)
 
 
 async def insert(

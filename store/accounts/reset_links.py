@@ -8,7 +8,7 @@ from typing import Literal
 
 from messages.message import normalise_address
 from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import run_with
+from store.fields import count_with, run_with
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,9 +29,7 @@ class SentLink:
 
 async def count_requests(tx: Transaction, address: str, moment: datetime) -> int:
     """Return how often an address asked for a new password since a moment."""
-    row = await tx.row("resets.asked_since", address_key=normalise_address(address), moment=as_text(moment))
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "resets.asked_since", address_key=normalise_address(address), moment=moment)
 
 
 async def insert(tx: Transaction, address: str, link: SentLink, now: datetime) -> None:

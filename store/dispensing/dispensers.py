@@ -11,7 +11,7 @@ from typing import Final, Literal, NamedTuple
 
 from messages.message import normalise_address
 from store.contract import Row, Transaction
-from store.fields import read, run_with
+from store.fields import count_with, read, run_with
 from store.paging import paged
 
 Kind = Literal["pharmacy", "practitioner", "veterinarian"]
@@ -158,9 +158,7 @@ async def close(tx: Transaction, dispenser: str, *, closed_on: date, today: date
 
 async def count_reporting(tx: Transaction) -> int:
     """Return how many dispensers must report."""
-    row = await tx.row("dispensers.reporting")
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "dispensers.reporting")
 
 
 async def zero_periods(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Period]]:

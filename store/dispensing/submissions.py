@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from store.contract import Row, Transaction, as_text
 from store.dispensing.dispensations import Content
-from store.fields import read
+from store.fields import count_with, read
 from store.paging import paged
 
 _SLICE_ROWS: Final = 5000
@@ -203,9 +203,7 @@ async def store_errors(
 
 async def count_open_errors(tx: Transaction) -> int:
     """Return how many records wait for their correction."""
-    row = await tx.row("submissions.count_uncorrected")
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "submissions.count_uncorrected")
 
 
 async def has_open_errors(tx: Transaction, dispensers: Collection[str], senders: Collection[str]) -> bool:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from messages.history import Period
 from store.contract import Row, Transaction, as_text
-from store.fields import read, run_with
+from store.fields import count_with, read, run_with
 from store.paging import Key, paged
 
 
@@ -187,9 +187,7 @@ async def pages_between(
 
 async def count_since(tx: Transaction, since: datetime, *, limit: int) -> int:
     """Return how many requests were made since a moment. Counting stops at the limit."""
-    row = await tx.row("history.count_since", since=as_text(since), most=limit)
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "history.count_since", since=since, most=limit)
 
 
 async def searches_since(tx: Transaction, requester_id: str, *, now: datetime, minutes: int) -> int:

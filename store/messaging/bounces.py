@@ -10,7 +10,7 @@ from typing import Literal
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_text
-from store.fields import run_with
+from store.fields import count_with, run_with
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +45,7 @@ async def restore(tx: Transaction, address: str, now: datetime) -> bool:
 
 async def count_transient(tx: Transaction, address: str, since: datetime) -> int:
     """Return how many temporary bounces an address had since a moment."""
-    row = await tx.row("bounces.transients", address_key=normalise_address(address), since=as_text(since))
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "bounces.transients", address_key=normalise_address(address), since=since)
 
 
 async def marked_among(tx: Transaction, keys: Collection[str]) -> frozenset[str]:
@@ -58,6 +56,4 @@ async def marked_among(tx: Transaction, keys: Collection[str]) -> frozenset[str]
 
 async def count_marked(tx: Transaction) -> int:
     """Return how many addresses accept no e-mail."""
-    row = await tx.row("bounces.marked_count")
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "bounces.marked_count")

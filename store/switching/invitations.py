@@ -8,7 +8,7 @@ from datetime import date
 
 from messages.lists.accounts import NO_PASSWORD_ON
 from store.contract import Transaction
-from store.fields import read
+from store.fields import count_with, read
 from store.paging import paged
 
 
@@ -47,16 +47,12 @@ async def forget_if_needless(tx: Transaction, account_id: str) -> None:
 
 async def count_in_line(tx: Transaction) -> int:
     """Return how many are in line."""
-    row = await tx.row("invitations.count_in_line")
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "invitations.count_in_line")
 
 
 async def count_on(tx: Transaction, day: date) -> int:
     """Return how many were invited on a day."""
-    row = await tx.row("invitations.count_on", invited_on=day.isoformat())
-    assert row is not None
-    return int(row["number"])
+    return await count_with(tx, "invitations.count_on", invited_on=day)
 
 
 async def waiting(tx: Transaction, *, limit: int) -> Sequence[Invitee]:
