@@ -10,7 +10,7 @@ from handlers.registry import handlers, handles
 from handlers.rights.check import check_declaration
 from messages.errors import Misconfigured
 from messages.list import ListName, ListRequested
-from messages.message import kinds
+from messages.message import Message, kinds, person
 from messages.rights import STANDINGS, Standing, allow
 from messages.ticket import TicketClosed
 from tests.conformance.rights.expected import EVERYBODY, KINDS, LISTS
@@ -92,6 +92,28 @@ def test_a_kind_without_a_fitting_declaration_does_not_start(monkeypatch, rights
     monkeypatch.setattr(TicketClosed, "rights", rights)
     with pytest.raises(Misconfigured, match=problem):
         handlers.__wrapped__()
+
+
+@pytest.mark.parametrize(
+    ("standing", "group"),
+    [("staff", "administrators"), ("applicant", "applicants"), ("delegate", "account_holders"), ("contact", "anyone")],
+)
+def test_a_standing_implies_its_group(standing, group):
+    class Asked(Message):
+        rights = allow(actor=standing)
+
+    assert Asked.acted_by == {"actor": group}
+
+
+def test_a_group_that_is_named_holds_also_in_subclasses():
+    class Asked(Message):
+        acted_by = person(actor="supervisors")
+        rights = allow(actor="user")
+
+    class AskedByAnyone(Asked):
+        rights = allow(actor="anyone")
+
+    assert Asked.acted_by == AskedByAnyone.acted_by == {"actor": "supervisors"}
 
 
 @pytest.mark.parametrize("standing", get_args(Standing))
