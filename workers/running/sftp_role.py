@@ -13,9 +13,8 @@ from workers import factory
 from workers.broker.connection import refuse_wrong_login
 from workers.client import Publisher
 from workers.runtime.signals import stop_signals
-from workers.runtime.systemd import notify, show_life
 from workers.serving.broker_logins import BrokerLogins
-from workers.serving.serve import bound
+from workers.serving.serve import bound, stay_ready
 from workers.settings import Settings
 from workers.sftp.courier import Courier
 from workers.sftp.folder import Intake
@@ -36,9 +35,7 @@ async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]
     with stop_signals(asyncio.Event()) as stopping:
         await refuse_wrong_login(settings.amqp_url.get_secret_value())
         async with serving_sftp(settings) as fingerprints:
-            notify("READY=1")
-            on_ready(fingerprints)
-            await asyncio.gather(show_life(stopping), stopping.wait())
+            await stay_ready(stopping, lambda: on_ready(fingerprints))
 
 
 @asynccontextmanager

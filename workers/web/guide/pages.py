@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from functools import cache, partial
 from itertools import groupby
 
-from jinja2 import Environment, PackageLoader, StrictUndefined
 from pydantic_core import to_json
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
@@ -22,13 +21,11 @@ from messages.message import Message, kinds
 from messages.problems import problems, refusals_of
 from messages.samples import sample_of
 from workers.serving.guard import HEADERS
+from workers.serving.templates import load_templates
 from workers.web import specifications
 from workers.web.guide.fields import fields_of
 
-_TEMPLATES = Environment(
-    loader=PackageLoader("workers.web.guide"), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
-    lstrip_blocks=True,
-)  # fmt: skip
+_TEMPLATES = load_templates("workers.web.guide")
 
 
 def guide_routes() -> Sequence[BaseRoute]:
