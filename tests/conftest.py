@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import shutil
+import signal
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -23,6 +24,8 @@ from tests.helpers.servers import fresh_database, fresh_vhost, shared_server
 from workers.local.private import Say
 from workers.local.rabbitmq import Broker, private_rabbitmq
 
+pytest_plugins = ["tests.helpers.quick"]
+
 if sys.dont_write_bytecode:
     # The tests start hundreds of processes. Each would compile all packages again, which takes twice as long as its work.
     sys.pycache_prefix = str(Path(__file__).parents[1] / ".cache" / "bytecode")
@@ -33,6 +36,10 @@ MEMORY = Path("/dev/shm")
 if "TMPDIR" not in os.environ and MEMORY.is_dir() and shutil.disk_usage(MEMORY).free > 4 * 2**30:
     # The stores and brokers of the tests would mostly wait for the disk.
     os.environ["TMPDIR"] = tempfile.tempdir = str(MEMORY)
+
+if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+    # A shell starts a background job so. Every child process would inherit it, and the tests of Ctrl-C would wait forever.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # With Python's 700 the search for cycles takes a tenth of the time of the imports.
 gc.set_threshold(50_000)

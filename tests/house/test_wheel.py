@@ -78,6 +78,7 @@ def test_what_the_wheel_installs_works_without_the_tree(installed: Path, tmp_pat
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.server
 def test_the_installed_package_leads_from_an_empty_folder_to_a_history(installed, tmp_path):
     """It starts its own broker without a warning. The user's cache is the checkout's, so that nothing is downloaded twice."""
     cache, desk = tmp_path / "cache", tmp_path / "desk"

@@ -52,6 +52,7 @@ async def press(page: Page, name: str) -> None:
     pytest.fail(f"The Tab key does not lead to {name!r}.")
 
 
+@pytest.mark.tool
 async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(failed: Bench) -> None:
     """Now, the cause, a rehearsal, one message for real, then the rest."""
     relay = DeferredProcessor(replace(failed.processor, clock=real_time), 120)
@@ -85,6 +86,7 @@ async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(fail
     assert len(await rows(failed.store, "SELECT no FROM operator_acts WHERE why = 'Repaired.'")) == 3
 
 
+@pytest.mark.tool
 async def test_every_page_is_accessible(tmp_path: Path) -> None:
     """Axe finds nothing, on a wide light screen and on a dark phone. No page is wider than the screen."""
     async with (

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from notifier.catalogue import catalogue
 from notifier.render import preview_of
 from tests.helpers.console import browser
 from tests.helpers.people import example_renderer
 
 
+@pytest.mark.tool
 async def test_every_notice_fits_320_pixels():
     renderer, widths = example_renderer(), {}
     async with browser() as chromium:

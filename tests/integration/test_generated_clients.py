@@ -9,6 +9,8 @@ import sys
 from importlib import import_module
 from pathlib import Path
 
+import pytest
+
 from messages.message import kinds
 from tests.helpers.site import site_on
 from tests.helpers.tools import environment_with, unavailable
@@ -58,6 +60,7 @@ async def test_a_generated_python_client_sends_a_file_and_reads_its_report(rabbi
         await site.stop_all()
 
 
+@pytest.mark.tool
 def test_every_sample_compiles_in_typescript(tmp_path):
     environment, tools = environment_with("node"), NODE_TOOLS / "node_modules" / ".bin"
     if not (tools / "tsc").exists():

@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from messages.history import Period
 from tests.helpers.console import browser
 from tests.unit.workers.history_page.test_page import ALPRAZOLAM, OXYCODONE, TODAY, UNKNOWN, assessed, fill, report
@@ -22,6 +24,7 @@ def days(first, last):
     return {"starts_on": TODAY + timedelta(days=first), "ends_on": TODAY + timedelta(days=last)}
 
 
+@pytest.mark.tool
 async def test_no_label_covers_another():
     """Short supplies close together, refills beyond the chart, unknown doses at the peak, and a period of three years."""
     fills = [

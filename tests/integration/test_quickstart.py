@@ -15,6 +15,7 @@ from tests.integration.test_up import END_SECONDS, ROOT, environment, running
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.server
 def test_the_quickstart_runs(tmp_path: Path) -> None:
     """All ``sh`` blocks run in one shell beside ``pmp up``. In a ``text`` block, … stands for anything."""
     page = (ROOT / "docs/quickstart.md").read_text("utf-8")

@@ -100,6 +100,7 @@ def pmp(folder: Path, variables: Mapping[str, str], *argv: str) -> tuple[int, st
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.server
 def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path) -> None:
     """A gzipped file is taken, status and doctor answer, and nothing that was started outlives Ctrl-C.
 

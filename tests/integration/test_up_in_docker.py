@@ -13,6 +13,7 @@ from workers.local.private import private_node, write_private
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.server
 def test_a_file_is_accepted_and_only_the_volume_stays(tmp_path, monkeypatch):
     def rabbitmq(request):
         """Run a private node with the password and the ports of the request."""

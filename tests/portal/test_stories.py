@@ -13,7 +13,11 @@ import pytest_asyncio
 from tests.helpers.console import browser
 from tests.portal.served import pmp_up, served_site
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")  # Playwright's objects belong to one loop
+pytestmark = [
+    pytest.mark.server,
+    pytest.mark.tool,
+    pytest.mark.asyncio(loop_scope="module"),  # Playwright's objects belong to one loop
+]
 
 for file in sorted(Path(__file__).with_name("stories").glob("*.py")):
     pytest.register_assert_rewrite(name := f"tests.portal.stories.{file.stem}")

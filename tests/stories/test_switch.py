@@ -35,6 +35,7 @@ def settle_anywhere(request):
     return request.getfixturevalue(request.param)
 
 
+@pytest.mark.server
 async def test_a_state_switches(settle_anywhere, tmp_path):
     system = await settle_anywhere(BEGINS_AT, PMP_PROGRAMME__BEGINS_ON=str(FIRST_DAY))
     counted = system.site.counted

@@ -8,6 +8,8 @@ import subprocess
 from datetime import UTC, datetime
 from pathlib import Path
 
+import pytest
+
 from tests.helpers.console import ROOT, real_time
 from tests.helpers.databases import sqlite_store
 from tests.helpers.running import runs_well
@@ -57,6 +59,7 @@ def test_a_mail_server_that_is_down_raises_both_alarms(site: Path, pmp: Pmp) -> 
     assert NEED in RULES_TEST.read_text()
 
 
+@pytest.mark.tool
 def test_prometheus_raises_the_alarms_of_our_rules():
     promtool = shutil.which("promtool") or unpacked("promtool") / "usr/bin/promtool"
     tested = subprocess.run([promtool, "test", "rules", RULES_TEST], capture_output=True, text=True, check=False)

@@ -1,0 +1,68 @@
+"""A plugin for ``pytest --quick``: only the tests that need no server and no optional tool, and are not slow."""
+
+import os
+
+import pytest
+
+from tests.helpers.tools import PACKAGES
+
+_LEFT_OUT = ("server", "tool", "slow")
+_SERVER_FIXTURES = {"rabbitmq", "postgres", "say"}  # A test that starts its own server needs ``say`` for it.
+_REFUSED_PROGRAMS = {*PACKAGES, "apt-get", "npm", "setsid"}  # Every private server starts through setsid.
+_REFUSAL = """#!/bin/sh
+echo "The quick tests run no ${0##*/}. Mark this test with pytest.mark.server or pytest.mark.tool." | tee -a "${0%/*}/refusals" >&2
+exit 1
+"""
+
+
+def pytest_addoption(parser):
+    parser.addoption("--quick", action="store_true", help="deselect the tests marked server, tool or slow")
+
+
+@pytest.hookimpl(tryfirst=True)  # before -m reads the marks
+def pytest_collection_modifyitems(config, items):
+    selected, deselected = [], []
+    for item in items:
+        if _has_server_fixture(item):
+            item.add_marker(pytest.mark.server)
+        is_left_out = config.getoption("quick") and any(map(item.get_closest_marker, _LEFT_OUT))
+        (deselected if is_left_out else selected).append(item)
+    config.hook.pytest_deselected(items=deselected)
+    items[:] = selected
+
+
+def _has_server_fixture(item):
+    """A fixture with the parameter "postgres" asks for its server only when it runs, so ``fixturenames`` lacks it."""
+    parameters = dict(item.callspec.params) if hasattr(item, "callspec") else {}
+    for mark in item.iter_markers("parametrize"):
+        if not mark.kwargs.get("indirect"):  # These values reach no fixture.
+            names = mark.args[0]
+            for name in names.split(",") if isinstance(names, str) else names:
+                parameters.pop(name.strip(), None)
+    return "postgres" in parameters.values() or not _SERVER_FIXTURES.isdisjoint(item.fixturenames)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _refusals(pytestconfig, tmp_path_factory):
+    """Put servers and tools out of a quick run's reach, also for its child processes. Provide the file that lists attempts."""
+    folder = tmp_path_factory.mktemp("refused")
+    with pytest.MonkeyPatch.context() as patch:
+        if pytestconfig.getoption("quick"):
+            for program in _REFUSED_PROGRAMS:
+                (folder / program).write_text(_REFUSAL)
+                (folder / program).chmod(0o700)
+            patch.setenv("PATH", str(folder), prepend=os.pathsep)
+            patch.setenv("DOCKER_HOST", f"unix://{folder}/none")
+            for name in ("PMP_AMQP_URL", "PMP_TEST_POSTGRES_URL"):
+                patch.delenv(name, raising=False)
+        yield folder / "refusals"
+
+
+@pytest.fixture(autouse=True)
+def _nothing_was_refused(_refusals):
+    """Fail a test that tried, even if it caught the error or was skipped for it."""
+    yield
+    if _refusals.exists():
+        refusal = _refusals.read_text().splitlines()[0]
+        _refusals.unlink()
+        pytest.fail(refusal, pytrace=False)
