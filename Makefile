@@ -1,5 +1,5 @@
 # Each target is deploy/setup and one command; where make is missing, run the two by hand.
-.PHONY: help setup setup-run docs demo simulate faults cluster up fuzz test test-rabbitmq4 check format bench bundle image clean
+.PHONY: help setup setup-run docs demo simulate faults cluster up fuzz test test-quick test-rabbitmq4 check format bench bundle image clean
 BIN := .venv/bin
 
 help:  ## this list
@@ -28,6 +28,9 @@ up: setup-run  ## the workers
 
 test: setup  ## all tests, on a real RabbitMQ and PostgreSQL
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --numprocesses 4 --dist loadfile --no-loadscope-reorder --durations 10
+
+test-quick: setup  ## the unit, conformance and clinical tests that need no server or browser
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --serverless --numprocesses auto --maxprocesses 4 --dist loadfile $(addprefix tests/,unit conformance clinical)
 
 test-rabbitmq4: setup  ## what a broker does, on a RabbitMQ 4 (Debian 13's, unpacked)
 	@PMP_PRIVATE_RABBITMQ=trixie $(BIN)/python -m pytest $(addprefix tests/integration/test_,topology.py doctor.py main_path.py recovery.py)

@@ -24,7 +24,7 @@ from tests.helpers.servers import fresh_database, fresh_vhost, shared_server
 from workers.local.private import Say
 from workers.local.rabbitmq import Broker, private_rabbitmq
 
-pytest_plugins = ["tests.helpers.quick"]
+pytest_plugins = ["tests.helpers.serverless"]
 
 if sys.dont_write_bytecode:
     # The tests start hundreds of processes. Each would compile all packages again, which takes twice as long as its work.

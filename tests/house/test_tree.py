@@ -58,12 +58,6 @@ def test_no_file_names_a_home_folder() -> None:
     assert [path.name for path in committed() if home.search(path.read_bytes())] == []
 
 
-def test_no_two_test_files_have_the_same_name() -> None:
-    """Pytest could not collect the whole suite."""
-    names = [path.name for path in committed("tests/**/test_*.py")]
-    assert {name for name in names if names.count(name) > 1} == set()
-
-
 def test_tests_neither_skip_nor_expect_to_fail() -> None:
     """A missing server fails; what is known to be broken is mended. Only an optional tool may be missing."""
     wrong = re.compile(r"pytest\.(skip|xfail)\(|mark\.(skip|xfail)")

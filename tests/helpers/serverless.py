@@ -1,4 +1,4 @@
-"""A plugin for ``pytest --quick``: only the tests that need no server and no optional tool, and are not slow."""
+"""Mark the tests that need a server, and add ``pytest --serverless``, which runs without servers and optional tools."""
 
 import os
 
@@ -6,17 +6,17 @@ import pytest
 
 from tests.helpers.tools import PACKAGES
 
-_LEFT_OUT = ("server", "tool", "slow")
+_LEFT_OUT = ("server", "tool")
 _SERVER_FIXTURES = {"rabbitmq", "postgres", "say"}  # A test that starts its own server needs ``say`` for it.
 _REFUSED_PROGRAMS = {*PACKAGES, "apt-get", "npm", "setsid"}  # Every private server starts through setsid.
 _REFUSAL = """#!/bin/sh
-echo "The quick tests run no ${0##*/}. Mark this test with pytest.mark.server or pytest.mark.tool." | tee -a "${0%/*}/refusals" >&2
+echo "--serverless refused ${0##*/}. Give this test the mark server or tool." | tee -a "${0%/*}/refusals" >&2
 exit 1
 """
 
 
 def pytest_addoption(parser):
-    parser.addoption("--quick", action="store_true", help="deselect the tests marked server, tool or slow")
+    parser.addoption("--serverless", action="store_true", help="deselect the tests marked server or tool")
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m reads the marks
@@ -25,7 +25,7 @@ def pytest_collection_modifyitems(config, items):
     for item in items:
         if _has_server_fixture(item):
             item.add_marker(pytest.mark.server)
-        is_left_out = config.getoption("quick") and any(map(item.get_closest_marker, _LEFT_OUT))
+        is_left_out = config.getoption("serverless") and any(map(item.get_closest_marker, _LEFT_OUT))
         (deselected if is_left_out else selected).append(item)
     config.hook.pytest_deselected(items=deselected)
     items[:] = selected
@@ -44,10 +44,10 @@ def _has_server_fixture(item):
 
 @pytest.fixture(scope="session", autouse=True)
 def _refusals(pytestconfig, tmp_path_factory):
-    """Put servers and tools out of a quick run's reach, also for its child processes. Provide the file that lists attempts."""
+    """Put servers and tools out of reach, also for child processes. Provide the file that lists attempts."""
     folder = tmp_path_factory.mktemp("refused")
     with pytest.MonkeyPatch.context() as patch:
-        if pytestconfig.getoption("quick"):
+        if pytestconfig.getoption("serverless"):
             for program in _REFUSED_PROGRAMS:
                 (folder / program).write_text(_REFUSAL)
                 (folder / program).chmod(0o700)

@@ -1,0 +1,92 @@
+"""The suite runs without servers, in the background, and with its files in any order."""
+
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+SELECTED = """
+import pytest
+
+@pytest.fixture
+def rabbitmq(): ...
+
+@pytest.fixture
+def site(rabbitmq): ...
+
+@pytest.fixture(params=["sqlite", "postgres"])
+def store(request): ...
+
+def test_through_another_fixture(site): ...
+
+def test_each_engine(store): ...
+
+@pytest.mark.parametrize("store", ["postgres"], indirect=True)
+def test_one_engine(store): ...
+
+@pytest.mark.parametrize("dialect, sign", [("postgres", "$")])
+def test_only_a_word(dialect, sign): ...
+
+@pytest.mark.server
+def test_own_server(): ...
+
+@pytest.mark.tool
+def test_browser(): ...
+"""
+UNMARKED = """
+import contextlib, subprocess
+from tests.helpers.postgres import postgres_server
+from tests.helpers.tools import environment_with
+from workers.local.rabbitmq import private_rabbitmq
+
+def test_rabbitmq():
+    with contextlib.suppress(Exception), private_rabbitmq(print): ...
+
+def test_postgres():
+    with contextlib.suppress(Exception), postgres_server(print): ...
+
+def test_tool():
+    subprocess.run(["php", "--version"], env=environment_with("php"))
+
+def test_innocent(): ...
+"""
+
+
+@pytest.fixture
+def run_serverless(tmp_path):
+    def run(source):
+        """Return the error of each test that ran, or an empty text."""
+        (tmp_path / "test_sample.py").write_text(source)
+        options = "-p tests.helpers.serverless --disable-plugin-autoload --serverless --junit-xml results.xml"
+        variables = os.environ | {"PYTHONPATH": str(ROOT)}
+        subprocess.run([sys.executable, "-m", "pytest", *options.split()], cwd=tmp_path, env=variables, check=False)
+        cases = ElementTree.parse(tmp_path / "results.xml").iter("testcase")
+        return {case.get("name"): "".join(case.itertext()) for case in cases}
+
+    return run
+
+
+def test_what_needs_a_server_or_a_tool_is_deselected(run_serverless):
+    assert run_serverless(SELECTED) == {"test_each_engine[sqlite]": "", "test_only_a_word[postgres-$]": ""}
+
+
+def test_an_unmarked_test_fails_even_if_it_ignores_the_refusal(run_serverless):
+    errors = run_serverless(UNMARKED)
+    assert errors.pop("test_innocent") == ""
+    assert [name for name in errors if "refused" in errors[name]] == ["test_rabbitmq", "test_postgres", "test_tool"]
+
+
+def test_ctrl_c_reaches_the_child_of_a_run_in_the_background():
+    script = "import subprocess, tests.conftest; print(subprocess.call(['sh', '-c', 'kill -INT $$']))"
+    said = subprocess.check_output(["sh", "-c", '"$0" -c "$1" & wait', sys.executable, script], cwd=ROOT)
+    assert int(said) == -signal.SIGINT
+
+
+def test_no_helper_can_hide_a_package():
+    """A folder of tests on the path would put its bench.py before the package bench."""
+    assert [folder for folder in sys.path if folder.startswith(str(ROOT / "tests"))] == []
