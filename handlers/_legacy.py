@@ -30,11 +30,11 @@ from messages.history import Animal, Criteria
 from messages.history_report import Indicator
 from messages.message import normalise_address
 from messages.values.identifiers import NDC_DIGITS
+from store._legacy import page_end
 from store.accounts import accounts
 from store.contract import Transaction
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 from store.registration.registrations import Registration
-from store.reviews import projection_progress
 from store.reviews.spans import Span
 from store.reviews.treatments import RecordKey
 
@@ -86,7 +86,7 @@ async def check_may_decide(
 
 async def find_moves(tx: Transaction, *, after: int, upto: int) -> Moves:
     """Return the records to move among those of the next messages, each with its patient as it is read now."""
-    last = await projection_progress.page_end(tx, after=after, upto=upto, most=_PAGE_RECORDS)
+    last = await page_end(tx, after=after, upto=upto, most=_PAGE_RECORDS)
     return await _moves_in(tx, Span.of_messages(after, last))
 
 

@@ -8,7 +8,10 @@ from functools import partial
 from pathlib import Path
 from typing import ParamSpec, TypeVar
 
+from messages.errors import Malformed
+from messages.files.gunzip import GZIP_START, gunzip
 from store._legacy import in_background, is_bulk
+from workers.cli.files import naming, read
 from workers.cli.watch import _STATE
 from workers.cli.watched_folder import SETTLED_SECONDS, WatchedFolder
 from workers.consuming.processor import Processor
@@ -65,3 +68,19 @@ class PreparingThreads(ThreadPoolExecutor):
 
 Owner = Patient = Person
 """The names of release 0.1.0."""
+
+
+def read_unpacked(file: Path, *, bytes_max: int) -> bytes:
+    """Return the bytes of the file, unpacked if it is gzipped.
+
+    Raises:
+        Malformed: it cannot be read, is broken gzip, or unpacks to more than ``bytes_max``.
+    """
+    raw = read(file)
+    if not raw.startswith(GZIP_START):
+        return raw
+    with naming(file):
+        unpacked = gunzip(raw, bytes_max)
+    if len(unpacked) > bytes_max:
+        raise Malformed(f"{file} is larger than {bytes_max} bytes when unpacked.")
+    return unpacked

@@ -15,7 +15,6 @@ from messages.answer import Answer
 from messages.codec import Limits
 from messages.envelope import ASAP
 from messages.errors import Invalid, Malformed, Permanent
-from messages.files.gunzip import GZIP_START, gunzip
 from messages.files.packing import wire_form
 from workers.cli.output import hint
 from workers.client import Publisher
@@ -108,22 +107,6 @@ def read(file: Path) -> bytes:
     if len(found) > bytes_max:
         raise Malformed(f"{file} has more than {bytes_max} bytes.")
     return found
-
-
-def read_unpacked(file: Path, *, bytes_max: int) -> bytes:
-    """Return the bytes of the file, unpacked if it is gzipped.
-
-    Raises:
-        Malformed: it cannot be read, is broken gzip, or unpacks to more than ``bytes_max``.
-    """
-    raw = read(file)
-    if not raw.startswith(GZIP_START):
-        return raw
-    with naming(file):
-        unpacked = gunzip(raw, bytes_max)
-    if len(unpacked) > bytes_max:
-        raise Malformed(f"{file} is larger than {bytes_max} bytes when unpacked.")
-    return unpacked
 
 
 def packed(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:

@@ -21,9 +21,10 @@ from messages.codec import Limits, decode
 from messages.envelope import ASAP, Envelope
 from messages.errors import BrokerAway, Malformed
 from tests.unit.workers.cli.filled_store import SAMPLES, Pmp
+from workers._legacy import read_unpacked
 from workers.broker.channel import PublishingChannel
 from workers.cli import main
-from workers.cli.files import Body, packed, read_unpacked
+from workers.cli.files import Body, packed
 from workers.cli.history import write_page
 from workers.cli.submissions import show_answer
 from workers.client import Publisher
