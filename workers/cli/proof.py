@@ -107,13 +107,13 @@ async def backup(file: Annotated[Path, Parameter(help="A new file. It contains p
     settings = site_settings()
     if is_postgres(settings.store.get_secret_value()):
         raise WrongUse(f"{_POSTGRES}\n{_DOCUMENTS}")
-    refuse_unwritable(file, must_be_new=True)
+    try:
+        refuse_unwritable(file, must_be_new=True)
+    except Permanent as error:  # Backup scripts know this as exit code 78.
+        raise Misconfigured(error.text) from None
     async with store_of_any_age(settings) as store:
         assert isinstance(store, SqliteStore)
         with progress_bar("Copying the database"):
-            try:
-                await store.backup(file)
-            except Misconfigured as error:  # the disk has filled up
-                raise Permanent(f"{file}: {error}") from None
+            await store.backup(file)
     say(f"Copied to {file} ({file.stat().st_size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
     say(_DOCUMENTS)

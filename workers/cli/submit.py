@@ -111,8 +111,11 @@ def _hint_at_the_rest(results: Sequence[Report]) -> None:
 
 
 async def _watch(folder: Path, timeout_seconds: float) -> int:
-    with explaining(folder):
-        os.scandir(folder).close()
+    try:
+        with explaining(folder):
+            os.scandir(folder).close()
+    except PmpError as error:  # Units know this as exit code 2.
+        raise WrongUse(str(error)) from None
     settings = site_settings()
     async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
         await send_new_files(

@@ -40,6 +40,7 @@ FOLDERS = {
     ("simulate", "--folder"): "simulate --folder {}",
     **{(f"import {name}", "--refused-to"): f"import {name} good --refused-to {{}} --why test" for name in TABLES},
 }
+RELEASED_CODES = {"backup {}": 78, "submit --watch {}": 2}
 LONG = "x" * 300
 
 
@@ -68,7 +69,7 @@ def refusal(site, pmp, monkeypatch):
 
     def run(command, path):
         code, out, err = pmp(*command.format(path).split())
-        assert (code, path in out + err) == (1, True), err
+        assert (code, path in out + err) == (RELEASED_CODES.get(command, 1), True), err
         return err
 
     return run
