@@ -19,11 +19,12 @@ from workers.settings.descriptions import fields
 from workers.web.console.app import ROUTES
 
 README, RULES = ROOT / "README.md", ROOT / "docs/rules.md"
+RULE_INDEX = ROOT / "docs/reference/rule-index.md"
 WITHOUT_TEST = set()
 """The rules of which the page says that no test shows them."""
 
 _RULES = re.compile(r"\b[Rr]ules? ((?:\d+(?:–\d+)?)(?:(?:, | and )\d+(?:–\d+)?)*)")
-_FUNCTION = re.compile(r"\[`(\w+)`\]\(\.\./([\w/]+\.py)\)")
+_FUNCTION = re.compile(r"\[`(\w+)`\]\(\.\./\.\./([\w/]+\.py)\)")
 
 
 def prose(page: Path) -> str:
@@ -104,8 +105,8 @@ def test_every_rule_that_is_named_exists() -> None:
 
 
 def test_every_rule_has_a_function_and_a_test() -> None:
-    rows = re.findall(r"^\| (\d+) \| (.*) \| (.*) \|$", RULES.read_text("utf-8"), re.MULTILINE)
-    advice = "Correct the table at the end of docs/rules.md."
+    rows = re.findall(r"^\| (\d+) \| (.*) \| (.*) \|$", RULE_INDEX.read_text("utf-8"), re.MULTILINE)
+    advice = "Correct docs/reference/rule-index.md."
     assert [int(rule) for rule, _, _ in rows] == known_rules(), advice
     assert [rule for rule, code, _ in rows if not has_code(code)] == [], advice
     assert {int(rule) for rule, _, test in rows if not has_test(int(rule), test)} == WITHOUT_TEST, advice
@@ -114,9 +115,9 @@ def test_every_rule_has_a_function_and_a_test() -> None:
 @pytest.mark.parametrize(
     "cell",
     [
-        pytest.param("[`test_that_is_gone`](../tests/house/test_documents.py)", id="no such test"),
-        pytest.param("[`test_every_table_is_in_a_document`](../tests/house/test_documents.py)", id="another subject"),
-        pytest.param("[`register`](../handlers/registration/applicant.py)", id="no test"),
+        pytest.param("[`test_that_is_gone`](../../tests/house/test_documents.py)", id="no such test"),
+        pytest.param("[`test_every_table_is_in_a_document`](../../tests/house/test_documents.py)", id="another subject"),
+        pytest.param("[`register`](../../handlers/registration/applicant.py)", id="no test"),
     ],
 )
 def test_a_mention_elsewhere_is_no_test_of_a_rule(cell: str) -> None:
