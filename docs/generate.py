@@ -12,6 +12,9 @@ import tomllib
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from cyclopts import App
+
+from docs.commands import commands, description, has_dry_run, options, publishes_change_record
 from handlers.lists.owners import READERS
 from handlers.lists.reading import readable
 from handlers.operations.needs import HELP
@@ -139,6 +142,19 @@ def _commands() -> str:
     return _table(["command", "what it does"], [(f"`pmp {name}`", told) for name, (_, told) in COMMANDS.items()])
 
 
+def _options() -> str:
+    sections = []
+    for name, command in commands():
+        rows = options(command)
+        table = f"\n{_table(['argument', 'default', 'meaning'], rows)}" if rows else ""
+        sections.append(f"### `{name}`\n{description(command)}\n{table}")
+    return "\n".join(sections)
+
+
+def _commands_that(fits: Callable[[App], bool]) -> str:
+    return "".join(f"- `{name}`\n" for name, command in commands() if fits(command))
+
+
 def _exit_codes() -> str:
     return _table(
         ["exit code", "meaning", "what to do"], [(str(code), meaning, todo) for code, (meaning, todo) in EXITS.items()]
@@ -204,6 +220,9 @@ TABLES: dict[str, Callable[[], str]] = {
     "lists": _lists,
     "settings": _settings,
     "commands": _commands,
+    "options": _options,
+    "dry-runs": lambda: _commands_that(has_dry_run),
+    "journaled-commands": lambda: _commands_that(publishes_change_record),
     "exit-codes": _exit_codes,
     "needs": _needs,
     "sweeps": _sweeps,

@@ -1,3 +1,3 @@
-"""Define the messages that senders publish, their envelope and their formats. This package reads and writes nothing."""
+"""Define the messages that senders publish, their envelope, and the formats of their files and values."""
 
 from messages import _import_hook  # noqa: F401 - serves the import paths of earlier releases

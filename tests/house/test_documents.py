@@ -10,9 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from docs.commands import commands, has_dry_run, options, publishes_change_record
 from docs.generate import TABLES, outdated
 from handlers.operations.needs import HELP
+from messages.message import kinds
 from messages.problems import problems
+from store.statements import migrations
 from tests.house.test_tree import ROOT, committed
 from workers.cli.commands import COMMANDS
 from workers.settings.descriptions import fields
@@ -189,3 +192,36 @@ def test_documents_name_only_commands_and_settings_that_exist() -> None:
     settings = {f"PMP_{name.upper()}" for name in fields()} | {"PMP_SETTINGS_FILE", "PMP_PRIVATE_RABBITMQ"}
     settings |= set(re.findall(r"^\| `(PMP_PROGRAMME__\w+)`", (ROOT / "docs/reference/settings.md").read_text(), re.M))
     assert set(re.findall(r"\bPMP_\w*[A-Z]\b", text)) - settings == set()
+
+
+def test_the_reference_has_every_command_with_its_subcommands_and_options() -> None:
+    found = dict(commands())
+    assert {name.split()[1] for name in found} == COMMANDS.keys()
+    assert {"pmp history", "pmp history copy"} <= found.keys()
+    defaults = {spelling: default for spelling, default, _ in options(found["pmp dead-letters replay"])}
+    assert {"`NUMBERS…`": "", "`--why`": "required", "`--upto`": ""}.items() <= defaults.items()
+
+
+@pytest.mark.parametrize(
+    ("name", "is_dry", "is_journaled"),
+    [
+        ("pmp import fills", True, False),
+        ("pmp export", False, True),
+        ("pmp outbox release", True, True),
+        ("pmp outbox retry", False, False),
+    ],
+)
+def test_the_lists_of_commands_follow_the_code(name: str, is_dry: bool, is_journaled: bool) -> None:
+    command = dict(commands())[name]
+    assert (has_dry_run(command), publishes_change_record(command)) == (is_dry, is_journaled)
+
+
+def test_the_architecture_leads_to_every_feature() -> None:
+    text = prose(ROOT / "docs/architecture.md")
+    paths = set(re.findall(r"`((?:handlers|messages|notifier|store|tests|workers)/[\w/.]*)`", text))
+    assert [path for path in paths if not (ROOT / path).exists()] == []
+    assert {f"handlers/{path.parent.name}/" for path in ROOT.glob("handlers/*/__init__.py")} <= paths
+    features = text.partition("## Features")[2]
+    assert set(re.findall(r"`(\w+)\.\*`", features)) == {kind.partition(".")[0] for kind in kinds()}
+    scripts = "".join(script for _, script in migrations("sqlite"))
+    assert set(re.findall(r"`(\w+)`", features)) <= set(re.findall(r"(?:CREATE TABLE|RENAME TO) (\w+)", scripts))

@@ -8,11 +8,11 @@ from types import MappingProxyType
 COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
     {
         "up": ("processes:up", "Start everything on this machine, also a private RabbitMQ if none is set."),
-        "run": ("processes:run", "Run worker, relay, scheduler and console in one process."),
+        "run": ("processes:run", "Run worker, relay, scheduler and web in one process."),
         "worker": ("processes:worker", "Handle messages."),
         "relay": ("processes:relay", "Send e-mails, events and answers. Retry waiting messages."),
         "scheduler": ("processes:scheduler", "Start each sweep at its time."),
-        "web": ("processes:web", "Serve the console for operators, and metrics."),
+        "web": ("processes:web", "Serve the HTTP API, FHIR, the console and metrics."),
         "portal": ("portal:portal", "Serve the portal for applicants, users and administrators."),
         "sftp": ("sftp:sftp", "Serve SFTP for pharmacy gateways."),
         "console": ("web:console", "Print a link that opens the console, once."),
@@ -32,7 +32,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "reconcile": ("status:reconcile", "Check that no message is lost or handled twice."),
         "prove": ("proof:prove", "Prove that every message is in one place and the audit trail is intact."),
         "backup": ("proof:backup", "Copy the SQLite database to a file, while everything runs."),
-        "recover": ("recover:recover", "After a backup was restored: process the messages again that came later."),
+        "recover": ("recover:recover", "Bring a restored backup up to date from the journal."),
         "pause": ("pause:pause", "Pause a queue, a relay or a sweep on all machines."),
         "resume": ("pause:resume", "Let a paused part work again."),
         "audit": ("audit:app", "Verify the audit trail. Show who did what."),

@@ -45,7 +45,7 @@ async def up() -> None:
     """Start everything on this machine. Ctrl-C stops it.
 
     If PMP_AMQP_URL is not set, a private RabbitMQ is started too.
-    A new private site makes its keys in the folder .local.
+    A new local development site makes its keys in the folder .local.
     """
     from workers.local.up import up as start  # noqa: PLC0415 - only this command needs a private RabbitMQ
     from workers.local.up import with_own_keys  # noqa: PLC0415
@@ -63,7 +63,7 @@ def _say_at_once(line: str) -> None:
 
 
 def run() -> None:
-    """Run worker, relay, scheduler and console together. SIGTERM stops it after the current work."""
+    """Run worker, relay, scheduler and web together. SIGTERM stops it after the current work."""
     _run(*ROLES)
 
 
@@ -83,7 +83,7 @@ def scheduler() -> None:
 
 
 def web() -> None:
-    """Serve the console for operators, and the metrics of the whole site. SIGTERM stops it."""
+    """Serve the HTTP API, FHIR, the console, and the metrics of the whole site. SIGTERM stops it."""
     _run("web")
 
 

@@ -50,7 +50,7 @@ async def recover(
 ) -> int:
     """Restore what happened after the backup. Run this before you start anything else.
 
-    RabbitMQ has kept notes of all changes in the journal (`pmp topology declare --journal`). Where notes are missing, the
+    RabbitMQ has kept the changed rows in the journal (`pmp topology declare --journal`). Where they are missing, the
     messages are processed again. E-mails that may have been sent before the loss are held until you decide.
 
     Exit code 1: something could not be restored. It is listed, and the operators get an alert.

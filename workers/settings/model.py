@@ -167,8 +167,8 @@ class Settings(WebSettings):
     )
     sealing_keys: dict[str, SecretStr] = Field(
         default_factory=dict,
-        description="Private keys by id, in base64. They open sealed passwords. Portals seal with the first one. `pmp keys new` "
-        "makes a key.",
+        description="Private keys by id, in base64. They decrypt sealed secrets, dead letters, second factors and the "
+        "journal's change records. Portals seal with the first one. `pmp keys new` makes a key.",
     )
     report_keys: dict[str, SecretStr] = Field(
         default_factory=dict,

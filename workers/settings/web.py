@@ -24,7 +24,7 @@ class SftpClient(BaseModel):
 
 
 class WebSettings(BaseSettings):
-    """A part of the settings. The whole is in ``settings.py``."""
+    """A part of the settings. The whole is in ``model.py``."""
 
     console_listen: str = Field(
         "127.0.0.1:8484", description="The address on which the operators' console listens. If empty, there is none."
