@@ -119,7 +119,9 @@ def test_every_rule_has_a_function_and_a_test() -> None:
     "cell",
     [
         pytest.param("[`test_that_is_gone`](../../tests/house/test_documents.py)", id="no such test"),
-        pytest.param("[`test_every_table_is_in_a_document`](../../tests/house/test_documents.py)", id="another subject"),
+        pytest.param(
+            "[`test_every_table_is_in_a_document`](../../tests/house/test_documents.py)", id="another subject"
+        ),
         pytest.param("[`register`](../../handlers/registration/applicant.py)", id="no test"),
     ],
 )
@@ -225,3 +227,19 @@ def test_the_architecture_leads_to_every_feature() -> None:
     assert set(re.findall(r"`(\w+)\.\*`", features)) == {kind.partition(".")[0] for kind in kinds()}
     scripts = "".join(script for _, script in migrations("sqlite"))
     assert set(re.findall(r"`(\w+)`", features)) <= set(re.findall(r"(?:CREATE TABLE|RENAME TO) (\w+)", scripts))
+
+
+def test_documents_name_only_subcommands_and_options_that_exist() -> None:
+    flags = {
+        name: {"--help", *(flag for argument in command.assemble_argument_collection() for flag in argument.names)}
+        for name, command in commands()
+    }
+    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md"))
+    wrong = set()
+    for line in re.findall(r"(?:`|^ {4}|^)(pmp [a-z][^`#|\n]*)", text, re.MULTILINE):
+        words = line.split()
+        known = flags.get(" ".join(words[:3])) or flags.get(" ".join(words[:2]))
+        is_group = known is None and not re.match(r"pmp \S+ [a-z]", line)
+        if not is_group and (known is None or not set(re.findall(r"--[\w-]+", line)) <= known):
+            wrong.add(line)
+    assert wrong == set()
