@@ -10,20 +10,24 @@ from pathlib import Path
 
 import pytest
 
+from docs.commands import commands, has_dry_run, options, publishes_change_record
 from docs.generate import TABLES, outdated
 from handlers.operations.needs import HELP
+from messages.message import kinds
 from messages.problems import problems
+from store.statements import migrations
 from tests.house.test_tree import ROOT, committed
 from workers.cli.commands import COMMANDS
 from workers.settings.descriptions import fields
 from workers.web.console.app import ROUTES
 
 README, RULES = ROOT / "README.md", ROOT / "docs/rules.md"
+RULE_INDEX = ROOT / "docs/reference/rule-index.md"
 WITHOUT_TEST = set()
 """The rules of which the page says that no test shows them."""
 
 _RULES = re.compile(r"\b[Rr]ules? ((?:\d+(?:–\d+)?)(?:(?:, | and )\d+(?:–\d+)?)*)")
-_FUNCTION = re.compile(r"\[`(\w+)`\]\(\.\./([\w/]+\.py)\)")
+_FUNCTION = re.compile(r"\[`(\w+)`\]\(\.\./\.\./([\w/]+\.py)\)")
 
 
 def prose(page: Path) -> str:
@@ -104,8 +108,8 @@ def test_every_rule_that_is_named_exists() -> None:
 
 
 def test_every_rule_has_a_function_and_a_test() -> None:
-    rows = re.findall(r"^\| (\d+) \| (.*) \| (.*) \|$", RULES.read_text("utf-8"), re.MULTILINE)
-    advice = "Correct the table at the end of docs/rules.md."
+    rows = re.findall(r"^\| (\d+) \| (.*) \| (.*) \|$", RULE_INDEX.read_text("utf-8"), re.MULTILINE)
+    advice = "Correct docs/reference/rule-index.md."
     assert [int(rule) for rule, _, _ in rows] == known_rules(), advice
     assert [rule for rule, code, _ in rows if not has_code(code)] == [], advice
     assert {int(rule) for rule, _, test in rows if not has_test(int(rule), test)} == WITHOUT_TEST, advice
@@ -114,9 +118,11 @@ def test_every_rule_has_a_function_and_a_test() -> None:
 @pytest.mark.parametrize(
     "cell",
     [
-        pytest.param("[`test_that_is_gone`](../tests/house/test_documents.py)", id="no such test"),
-        pytest.param("[`test_every_table_is_in_a_document`](../tests/house/test_documents.py)", id="another subject"),
-        pytest.param("[`register`](../handlers/registration/applicant.py)", id="no test"),
+        pytest.param("[`test_that_is_gone`](../../tests/house/test_documents.py)", id="no such test"),
+        pytest.param(
+            "[`test_every_table_is_in_a_document`](../../tests/house/test_documents.py)", id="another subject"
+        ),
+        pytest.param("[`register`](../../handlers/registration/applicant.py)", id="no test"),
     ],
 )
 def test_a_mention_elsewhere_is_no_test_of_a_rule(cell: str) -> None:
@@ -188,3 +194,52 @@ def test_documents_name_only_commands_and_settings_that_exist() -> None:
     settings = {f"PMP_{name.upper()}" for name in fields()} | {"PMP_SETTINGS_FILE", "PMP_PRIVATE_RABBITMQ"}
     settings |= set(re.findall(r"^\| `(PMP_PROGRAMME__\w+)`", (ROOT / "docs/reference/settings.md").read_text(), re.M))
     assert set(re.findall(r"\bPMP_\w*[A-Z]\b", text)) - settings == set()
+
+
+def test_the_reference_has_every_command_with_its_subcommands_and_options() -> None:
+    found = dict(commands())
+    assert {name.split()[1] for name in found} == COMMANDS.keys()
+    assert {"pmp history", "pmp history copy"} <= found.keys()
+    defaults = {spelling: default for spelling, default, _ in options(found["pmp dead-letters replay"])}
+    assert {"`NUMBERS…`": "", "`--why`": "required", "`--upto`": ""}.items() <= defaults.items()
+
+
+@pytest.mark.parametrize(
+    ("name", "is_dry", "is_journaled"),
+    [
+        ("pmp import fills", True, False),
+        ("pmp export", False, True),
+        ("pmp outbox release", True, True),
+        ("pmp outbox retry", False, False),
+    ],
+)
+def test_the_lists_of_commands_follow_the_code(name: str, is_dry: bool, is_journaled: bool) -> None:
+    command = dict(commands())[name]
+    assert (has_dry_run(command), publishes_change_record(command)) == (is_dry, is_journaled)
+
+
+def test_the_architecture_leads_to_every_feature() -> None:
+    text = prose(ROOT / "docs/architecture.md")
+    paths = set(re.findall(r"`((?:handlers|messages|notifier|store|tests|workers)/[\w/.]*)`", text))
+    assert [path for path in paths if not (ROOT / path).exists()] == []
+    assert {f"handlers/{path.parent.name}/" for path in ROOT.glob("handlers/*/__init__.py")} <= paths
+    features = text.partition("## Features")[2]
+    assert set(re.findall(r"`(\w+)\.\*`", features)) == {kind.partition(".")[0] for kind in kinds()}
+    scripts = "".join(script for _, script in migrations("sqlite"))
+    assert set(re.findall(r"`(\w+)`", features)) <= set(re.findall(r"(?:CREATE TABLE|RENAME TO) (\w+)", scripts))
+
+
+def test_documents_name_only_subcommands_and_options_that_exist() -> None:
+    flags = {
+        name: {"--help", *(flag for argument in command.assemble_argument_collection() for flag in argument.names)}
+        for name, command in commands()
+    }
+    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md"))
+    wrong = set()
+    for line in re.findall(r"(?:`|^ {4}|^)(pmp [a-z][^`#|\n]*)", text, re.MULTILINE):
+        words = line.split()
+        known = flags.get(" ".join(words[:3])) or flags.get(" ".join(words[:2]))
+        is_group = known is None and not re.match(r"pmp \S+ [a-z]", line)
+        if not is_group and (known is None or not set(re.findall(r"--[\w-]+", line)) <= known):
+            wrong.add(line)
+    assert wrong == set()
