@@ -137,6 +137,7 @@ MOVED = {
     "workers.bootstrap:processor_of": "workers.running.process",
     "workers.broker.journal_notes": "workers.recovery.journal_notes",
     "workers.cli.files:read_unpacked": "workers._legacy",
+    "workers.cli.options": "workers.cli.app",
     "workers.cli.watch:new_files": "workers._legacy",
     "workers.consuming.journal": "workers.recovery.journal",
     "workers.consuming.notes": "workers.recovery.notes",

@@ -45,6 +45,12 @@ async def count_with(tx: Transaction, statement: str, /, **more: object) -> int:
     return int(row["number"])
 
 
+async def read_one(tx: Transaction, kind: type[T], statement: str, /, **values: Value) -> T | None:
+    """Return the row of a query as an object of this dataclass, or None if there is none."""
+    row = await tx.row(statement, **values)
+    return None if row is None else read(kind, row)
+
+
 def _field(name: str, objects: tuple[object, ...]) -> object:
     for one in objects:
         if hasattr(one, name):
@@ -68,3 +74,8 @@ def read(kind: type[T], row: Row, **more: object) -> T:
 def _fields_of(kind: type[Any]) -> tuple[tuple[str, Callable[[Any], object]], ...]:
     types = get_type_hints(kind)
     return tuple((one.name, _READERS.get(types[one.name], lambda value: value)) for one in fields(kind))
+
+
+def full_name(row: Row) -> str:
+    """Return the name of the person in a row, as e-mails address them."""
+    return f"{row['first_name']} {row['last_name']}"

@@ -12,9 +12,9 @@ from handlers.accounts.suspensions import CAUSES, record, reinstate, set_state
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import ACCOUNT_UNKNOWN
+from handlers.rights.users import held_account
 from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked, AccountSuspended
-from store.accounts import accounts, credentials, suspensions
+from store.accounts import credentials, suspensions
 from store.accounts.accounts import Account
 from store.registration import registrations
 
@@ -24,9 +24,7 @@ Closing = TypeVar("Closing", AccountSuspended, AccountRevoked, AccountDeactivate
 
 async def _check(context: HandlerContext[M], decision: Decision) -> tuple[Account, State]:
     """Return the account and its next state, if the decision is possible."""
-    account = await accounts.get_for_update(context.tx, context.message.account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, context.message.account_id)
     state = NEXT[account.state][decision]
     if state is None:
         text = f"An account that is {account.state} cannot be {decision} (rule 20)."

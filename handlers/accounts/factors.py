@@ -16,12 +16,12 @@ from handlers.accounts.suspensions import record
 from handlers.context import AnyContext, Context, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import ACCOUNT_UNKNOWN
+from handlers.rights.users import held_account
 from handlers.secrets import SealBroken, Vault, one_time_codes
 from handlers.secrets.one_time_codes import RECOVERY_CODES, recovery_hash, without_separators
 from handlers.sweeps import change
 from messages.account import AccountFactorAdded, AccountFactorRemoved
-from store.accounts import accounts, factors, logins, sessions
+from store.accounts import factors, logins, sessions
 from store.accounts.accounts import Account
 from store.accounts.factors import Factor
 
@@ -99,9 +99,7 @@ def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewF
 async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> Done:
     """Store the factor. End the other sessions, because they began without it (rule 122)."""
     message, new = context.message, context.prepared
-    account = await accounts.get_for_update(context.tx, message.account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, message.account_id)
     if new.password is None and await factors.get(context.tx, account.account_id) is not None:
         text = "The account has a second factor. Replacing it needs the current password (rule 122)."
         raise Refuse("field_missing", text, field="current_password")
@@ -119,9 +117,7 @@ async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> 
 async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
     """Remove the factor of a user who has lost it, and end the user's sessions (rule 122)."""
     message = context.message
-    account = await accounts.get_for_update(context.tx, message.account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, message.account_id)
     if await factors.get(context.tx, account.account_id) is None:
         raise Refuse("no_factor", "The account has no second factor.", field="account_id")
     await factors.remove(context.tx, account.account_id)

@@ -76,8 +76,11 @@ def compare_password(message: AccountLoginAttempted, context: PrepareContext) ->
 
 
 def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:
-    """Compare the password, and open the code."""
-    return Proof(compare_password(message, context), open_code(message.code, context))
+    """Compare the password, and open the code. This takes as long if the address is unknown (rule 36).
+
+    Refuse a login at a locked address at once. That the address is locked is no secret.
+    """
+    return Proof(compare_unless_locked(message.password, context, field="password"), open_code(message.code, context))
 
 
 async def check_repeated_login(context: AnyContext, first_result: Mapping[str, JsonValue]) -> None:

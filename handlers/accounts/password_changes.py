@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import date, timedelta
 
 from handlers.accounts.current_password import check_current, compare_current, read_current
@@ -10,7 +10,7 @@ from handlers.accounts.passwords import CheckedPassword, NewPassword, expires_on
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import ACCOUNT_UNKNOWN
+from handlers.rights.users import held_account
 from handlers.secrets.links import Link, is_secret_of, new_link
 from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
 from store.accounts import accounts, applicants, logins, reset_links, sessions
@@ -128,9 +128,7 @@ def prepare_change(message: AccountPasswordSet, context: PrepareContext) -> Pass
     """Compare the current password, and hash the new one. Its refusal waits, because it may reveal the current one."""
     current = compare_current(message.current_password, context)
     try:
-        return PasswordChange(
-            current, prepare_password(message, replace(context, snapshot=context.snapshot.password_hash))
-        )
+        return PasswordChange(current, hash_new_password(message.password, context.snapshot.password_hash, context))
     except Refuse as refusal:
         if current is None:
             raise
@@ -140,9 +138,7 @@ def prepare_change(message: AccountPasswordSet, context: PrepareContext) -> Pass
 @handles(AccountPasswordSet, prepare=prepare_change, read_first=read_current)
 async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChange]) -> Done:
     """Set a new password. It expires after 90 days (rule 32)."""
-    account = await accounts.get_for_update(context.tx, context.message.account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, context.message.account_id)
     if account.state in ("revoked", "deactivated"):
         raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field="account_id")
     await check_current(context, account, context.prepared.current)

@@ -11,7 +11,7 @@ from handlers.context import HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.dates import moment_text
 from handlers.registry import handles
-from handlers.rights.users import ACCOUNT_UNKNOWN
+from handlers.rights.users import check_address_free, held_account
 from handlers.secrets.links import Link, is_secret_of, new_link
 from messages.account import (
     AccountEligibilityKept,
@@ -24,7 +24,6 @@ from store.accounts import accounts, logins, reset_links, sessions, suspensions
 from store.accounts.accounts import Account
 from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
-from store.registration import registrations
 
 
 def _check_open(account: Account) -> None:
@@ -44,9 +43,7 @@ _STATES = {
 async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done:
     """Store the reported profile. Ask administrators to check a change that ends eligibility (rule 22)."""
     message = context.message
-    account = await accounts.get_for_update(context.tx, message.account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, message.account_id)
     _check_open(account)
     await accounts.set_profile(context.tx, account, message)
     given = message.model_dump(exclude_none=True, exclude={"account_id"})
@@ -67,9 +64,7 @@ async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done
 @handles(AccountEligibilityKept)
 async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> Done:
     """Store that an administrator checked the reported change and kept the account (rule 22)."""
-    account = await accounts.get_for_update(context.tx, context.message.account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, context.message.account_id)
     by = context.message.administrator
     if not await suspensions.decide_eligibility(context.tx, account.account_id, "kept", by=by, now=context.now):
         raise Refuse("nothing_to_look_at", "No change of this account waits for an administrator.", field="account_id")
@@ -87,16 +82,14 @@ def make_confirmation_link(_: AccountEmailChangeRequested, context: PrepareConte
 
 def prepare_address_change(message: AccountEmailChangeRequested, context: PrepareContext) -> _LinkAndPassword:
     """Make the link, and compare the current password if the message has one."""
-    return make_confirmation_link(message, context), compare_current(message.current_password, context)
+    return new_link(context.programme.vault, "/confirm-address"), compare_current(message.current_password, context)
 
 
 @handles(AccountEmailChangeRequested, prepare=prepare_address_change, read_first=read_current)
 async def request_new_address(context: HandlerContext[AccountEmailChangeRequested, _LinkAndPassword]) -> Done:
     """Send a link to the new address. The address changes when the user opens it (rule 22)."""
     message, (link, password) = context.message, context.prepared
-    account = await accounts.get_for_update(context.tx, message.account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, message.account_id)
     await check_current(context, account, password)
     await _check_new_address(context.tx, account, message.new_email)
     until = context.now + timedelta(hours=context.policy.address_change_hours)
@@ -114,12 +107,7 @@ async def _check_new_address(tx: Transaction, account: Account, address: str) ->
     _check_open(account)
     if normalise_address(address) == normalise_address(account.email):
         raise Refuse("address_unchanged", "The new address is the present one.", field="new_email")
-    if await registrations.address_in_use(tx, address):
-        raise Refuse(
-            "address_in_use",
-            "The address is linked to a pending registration or an active account (rule 2).",
-            field="new_email",
-        )
+    await check_address_free(tx, address, field="new_email")
 
 
 async def read_address_change(tx: Transaction, message: AccountEmailChangeConfirmed) -> SentLink | None:

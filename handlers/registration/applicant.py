@@ -18,6 +18,7 @@ from handlers.registration.form import accepted_form, check_consent
 from handlers.registration.states import Facts, state_of
 from handlers.registration.transitions import close, load_for_step, role_of, save
 from handlers.registry import handles
+from handlers.rights.users import check_address_free
 from handlers.secrets.links import hash_of, new_link
 from messages.errors import FieldFault
 from messages.registration import (
@@ -46,7 +47,7 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     message, registration_id = context.message, context.message.registration_id
     if await registrations.get(context.tx, registration_id) is not None:
         raise Refuse("registration_exists", "A registration of this id exists already.", field="registration_id")
-    await _check_address(context, message.email)
+    await check_address_free(context.tx, message.email, field="email")
     role, form = await _check_answers(context, message)
     await check_consent(context, message.consent)
     supervisors = await supervisors_of(context, message.supervisors)
@@ -74,7 +75,7 @@ async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
     """Refuse a form as its submission would be refused, with the faults of all its parts (rules 2, 3, 7)."""
     message, refused = context.message, list[Refuse]()
     for check in (
-        partial(_check_address, context, message.email),
+        partial(check_address_free, context.tx, message.email, field="email"),
         partial(_check_answers, context, message),
         partial(supervisors_of, context, message.supervisors),
     ):
@@ -88,15 +89,6 @@ async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
     if refused:
         raise refused[0]
     return DONE
-
-
-async def _check_address(context: AnyContext, address: str) -> None:
-    if await registrations.address_in_use(context.tx, address):
-        raise Refuse(
-            "address_in_use",
-            "The address is linked to a pending registration or an active account (rule 2).",
-            field="email",
-        )
 
 
 async def _check_answers(

@@ -12,7 +12,7 @@ from handlers.program.roles import Role
 from store.accounts import accounts, addresses, delegates
 from store.accounts.accounts import Account
 from store.contract import Transaction
-from store.registration import agencies
+from store.registration import agencies, registrations
 
 ACCOUNT_UNKNOWN: Final = Defer("account_unknown", "No account of this id exists.")
 
@@ -36,6 +36,14 @@ async def active_account(context: AnyContext, account_id: str, *, field: str) ->
     account = await accounts.get(context.tx, account_id)
     if account is None or account.state != "active":
         raise _not_active(field)
+    return account
+
+
+async def held_account(context: Context, account_id: str) -> Account:
+    """Return an account that no other transaction can change until this one ends. If it is unknown, the message waits."""
+    account = await accounts.get_for_update(context.tx, account_id)
+    if account is None:
+        raise ACCOUNT_UNKNOWN
     return account
 
 
@@ -74,9 +82,7 @@ async def check_applicant_or_user(context: AnyContext, registration_id: str, fie
 
 async def check_holder(context: AnyContext, account_id: str, field: str) -> Account:
     """Return an active or suspended account. Wait for one that does not exist yet."""
-    account = await accounts.get_for_update(context.tx, account_id)
-    if account is None:
-        raise ACCOUNT_UNKNOWN
+    account = await held_account(context, account_id)
     if account.state not in ("active", "suspended"):
         raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field=field)
     return account
@@ -141,3 +147,10 @@ async def _has_lost_access(context: AnyContext, account_id: str) -> bool:
 
 def _not_active(field: str) -> Refuse:
     return Refuse("account_not_active", f"The {field} has no active account.", field=field)
+
+
+async def check_address_free(tx: Transaction, address: str, *, field: str) -> None:
+    """Refuse an address that a pending registration or an open account has (rule 2)."""
+    if await registrations.address_in_use(tx, address):
+        text = "The address is linked to a pending registration or an active account (rule 2)."
+        raise Refuse("address_in_use", text, field=field)

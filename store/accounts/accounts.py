@@ -10,8 +10,8 @@ from typing import Literal
 from messages.account import AccountProfileChanged
 from messages.message import normalise_address
 from store.accounts import credentials, terms
-from store.contract import Conflict, Row, Transaction
-from store.fields import read, run_with
+from store.contract import Conflict, Transaction
+from store.fields import full_name, read, read_one, run_with
 from store.paging import paged
 from store.registration.registrations import Registration
 
@@ -67,21 +67,17 @@ async def open_account(
 
 async def get(tx: Transaction, account_id: str) -> Account | None:
     """Return an account, or None."""
-    return _account(await tx.row("accounts.one", account_id=account_id))
+    return await read_one(tx, Account, "accounts.one", account_id=account_id)
 
 
 async def get_for_update(tx: Transaction, account_id: str) -> Account | None:
     """Return an account, or None. No other transaction can change it until this one ends."""
-    return _account(await tx.row("accounts.hold", account_id=account_id))
+    return await read_one(tx, Account, "accounts.hold", account_id=account_id)
 
 
 async def by_address(tx: Transaction, email: str) -> Account | None:
     """Return the account with this address, or None. Closed accounts do not count (rule 2)."""
-    return _account(await tx.row("accounts.by_address", email_key=normalise_address(email)))
-
-
-def _account(row: Row | None) -> Account | None:
-    return None if row is None else read(Account, row)
+    return await read_one(tx, Account, "accounts.by_address", email_key=normalise_address(email))
 
 
 async def set_password(
@@ -149,11 +145,6 @@ async def passwords_expiring(
     )  # fmt: skip
     async for rows in pages:
         yield [
-            ExpiringPassword(
-                row["account_id"],
-                row["email"],
-                f"{row['first_name']} {row['last_name']}",
-                date.fromisoformat(row["password_expires_on"]),
-            )
+            read(ExpiringPassword, row, name=full_name(row), expires_on=date.fromisoformat(row["password_expires_on"]))
             for row in rows
         ]

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from messages.message import normalise_address
 from store.accounts.accounts import State
 from store.contract import Transaction
+from store.fields import read
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,12 +25,7 @@ async def accounts_of(tx: Transaction, address: str) -> Sequence[KnownAccount]:
     """Return the accounts that have this address or had it, the newest first."""
     key = normalise_address(address)
     return [
-        KnownAccount(
-            row["account_id"],
-            row["role"],
-            row["state"],
-            is_present=row["email_key"] == key and row["state"] in ("active", "suspended"),
-        )
+        read(KnownAccount, row, is_present=row["email_key"] == key and row["state"] in ("active", "suspended"))
         for row in await tx.rows("addresses.accounts", email_key=key)
     ]
 

@@ -13,7 +13,7 @@ from messages.registration import Applicant
 from messages.values.typed import plain_number
 from store.accounts.suspensions import Suspension
 from store.contract import Row, Transaction, Value, as_text
-from store.fields import read
+from store.fields import full_name, read
 from store.paging import Key, paged
 
 Kind = Literal["csp", "dea", "license"]
@@ -131,12 +131,7 @@ async def changed_by_message(tx: Transaction, seq: int, *, page: int = 500) -> A
 async def lapsing_on(tx: Transaction, day: date, *, page: int = 500) -> AsyncIterator[Sequence[CredentialHolder]]:
     """Yield the holders of credentials that end on a day."""
     async for rows in paged(tx, "credentials.lapsing_on", page=page, after=_BY_CREDENTIAL, lapses_on=day.isoformat()):
-        yield [
-            CredentialHolder(
-                r["account_id"], r["credential"], r["email"], r["role"], f"{r['first_name']} {r['last_name']}"
-            )
-            for r in rows
-        ]
+        yield [read(CredentialHolder, row, kind=row["credential"], name=full_name(row)) for row in rows]
 
 
 async def unregistered_holders(
@@ -146,12 +141,9 @@ async def unregistered_holders(
     after = {"after_number": ("number_key", "")}
     async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today.isoformat()):
         yield [
-            UnregisteredHolder(
-                row["number_key"], row["holder_name"], row["holder_email"], row["npi"],
-                date.fromisoformat(row["invited_on"]) if row["invited_on"] else None,
-            )
+            read(UnregisteredHolder, row, number=row["number_key"], name=row["holder_name"], email=row["holder_email"])
             for row in rows
-        ]  # fmt: skip
+        ]
 
 
 async def record_invitations(tx: Transaction, numbers: Sequence[str], today: date) -> None:

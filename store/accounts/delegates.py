@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import read
+from store.contract import Transaction, as_moment, as_text
+from store.fields import full_name, read
 from store.paging import paged
 
 
@@ -92,11 +92,9 @@ async def linked_since(tx: Transaction, delegate_id: str, supervisor_id: str) ->
 async def links(tx: Transaction, delegate_id: str) -> Sequence[SupervisorLink]:
     """Return all supervisors whom a delegate named."""
     return [
-        SupervisorLink(
-            row["supervisor_id"], row["state"], row["account_state"] == "active", row["email"], _name(row)
-        )
+        read(SupervisorLink, row, is_supervisor_active=row["account_state"] == "active", name=full_name(row))
         for row in await tx.rows("delegates.links", delegate_id=delegate_id)
-    ]  # fmt: skip
+    ]
 
 
 async def of_account(tx: Transaction, account_id: str) -> Sequence[OpenLink]:
@@ -127,7 +125,7 @@ async def active_delegates(
     """Yield the active delegates with an approved link to a supervisor, even if the supervisor is suspended (rule 23)."""
     after = {"after_no": ("no", 0)}
     async for rows in paged(tx, "standing.linked_delegates", page=page, after=after, supervisor_id=supervisor_id):
-        yield [RosterEntry(row["account_id"], row["email"], _name(row)) for row in rows]
+        yield [RosterEntry(row["account_id"], row["email"], full_name(row)) for row in rows]
 
 
 async def confirm(tx: Transaction, supervisor_id: str, *, now: datetime) -> None:
@@ -139,8 +137,4 @@ async def rosters_unconfirmed(tx: Transaction, *, before: datetime, page: int = 
     """Yield the lists of active supervisors that nobody confirmed since a moment (rule 23)."""
     after = {"after_id": ("account_id", "")}
     async for rows in paged(tx, "delegates.rosters_unconfirmed", page=page, after=after, before=as_text(before)):
-        yield [Roster(r["account_id"], r["email"], _name(r), r["delegates"], as_moment(r["since"])) for r in rows]
-
-
-def _name(row: Row) -> str:
-    return f"{row['first_name']} {row['last_name']}"
+        yield [read(Roster, row, supervisor_id=row["account_id"], name=full_name(row)) for row in rows]

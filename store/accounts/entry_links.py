@@ -7,7 +7,7 @@ from datetime import datetime
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_text
-from store.fields import count_with, read
+from store.fields import count_with, read_one
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,8 +41,7 @@ async def insert(
 
 async def get_open(tx: Transaction, link_id: str, now: datetime) -> EntryLink | None:
     """Return the link, or None if it is unknown, used, replaced or too old."""
-    row = await tx.row("entry_links.open", link_id=link_id, now=as_text(now))
-    return None if row is None else read(EntryLink, row)
+    return await read_one(tx, EntryLink, "entry_links.open", link_id=link_id, now=as_text(now))
 
 
 async def use(tx: Transaction, link_id: str) -> bool:

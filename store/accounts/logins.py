@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from messages.message import normalise_address
-from store.contract import Row, Transaction, as_moment, as_text
+from store.contract import Row, Transaction, as_text, moment_or_none
+from store.fields import read
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +25,7 @@ class Failures:
 async def locked_until(tx: Transaction, address: str) -> datetime | None:
     """Return until when the address is or was locked. This never waits for another transaction."""
     row = await tx.row("logins.locked_until", address_key=normalise_address(address))
-    return None if row is None else _moment(row["locked_until"])
+    return None if row is None else moment_or_none(row["locked_until"] or None)
 
 
 async def get_for_update(tx: Transaction, address: str) -> Failures:
@@ -35,10 +36,9 @@ async def get_for_update(tx: Transaction, address: str) -> Failures:
 
 async def count_failure(tx: Transaction, address: str, *, now: datetime, counts_from: datetime) -> Failures:
     """Count one more failure and return all. Failures before ``counts_from`` no longer count."""
-    row = await tx.row(
+    (row,) = await tx.rows(
         "logins.failed", address_key=normalise_address(address), now=as_text(now), counts_from=as_text(counts_from)
     )
-    assert row is not None
     return _failures(row)
 
 
@@ -62,8 +62,4 @@ async def forget_before(tx: Transaction, moment: datetime, *, locked_before: dat
 
 
 def _failures(row: Row) -> Failures:
-    return Failures(row["failures"], _moment(row["locked_until"]), row["locks"])
-
-
-def _moment(text: str) -> datetime | None:
-    return as_moment(text) if text else None
+    return read(Failures, row, number=row["failures"])

@@ -7,8 +7,8 @@ from datetime import datetime
 from typing import Literal
 
 from messages.message import normalise_address
-from store.contract import Row, Transaction, as_moment, as_text
-from store.fields import count_with, run_with
+from store.contract import Transaction, as_text
+from store.fields import count_with, read, run_with
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ async def insert(tx: Transaction, address: str, link: SentLink, now: datetime) -
 async def get(tx: Transaction, reset_id: str) -> SentLink | None:
     """Return a link for a new password, or None."""
     row = await tx.row("resets.one", reset_id=reset_id)
-    return None if row is None else _link(reset_id, row)
+    return None if row is None else read(SentLink, row, link_id=reset_id, new_email="")
 
 
 async def use(tx: Transaction, reset_id: str) -> bool:
@@ -69,15 +69,9 @@ async def insert_address_change(tx: Transaction, link: SentLink, now: datetime) 
 async def get_address_change(tx: Transaction, change_id: str) -> SentLink | None:
     """Return a link that confirms a new address, or None."""
     row = await tx.row("resets.address_change", change_id=change_id)
-    return None if row is None else _link(change_id, row, row["new_email"])
+    return None if row is None else read(SentLink, row, link_id=change_id)
 
 
 async def use_address_change(tx: Transaction, change_id: str) -> bool:
     """Mark the link as used. Return False if it was used or replaced before."""
     return await tx.run("resets.use_address_change", change_id=change_id) == 1
-
-
-def _link(link_id: str, row: Row, new_email: str = "") -> SentLink:
-    return SentLink(
-        link_id, row["account_id"], row["secret_hash"], row["state"], as_moment(row["expires_at"]), new_email
-    )

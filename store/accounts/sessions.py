@@ -8,7 +8,7 @@ from typing import Literal
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_text
-from store.fields import read, run_with
+from store.fields import read_one, run_with
 
 Holder = Literal["account", "applicant", "link", "code"]
 """``code``: the password of an account was right, and its second factor is still missing."""
@@ -33,8 +33,7 @@ async def insert(tx: Transaction, session: Session) -> bool:
 
 async def get(tx: Transaction, session_hash: str) -> Session | None:
     """Return a session, also one whose time is over, or None."""
-    row = await tx.row("sessions.one", session_hash=session_hash)
-    return None if row is None else read(Session, row)
+    return await read_one(tx, Session, "sessions.one", session_hash=session_hash)
 
 
 async def save(tx: Transaction, session: Session) -> bool:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import date, datetime
 
-from store.contract import Row, Transaction, as_moment
-from store.fields import read, values_of
+from store.contract import Transaction, as_moment
+from store.fields import read_one, values_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,12 +29,12 @@ async def publish(
 
 async def get(tx: Transaction, version: str) -> Terms | None:
     """Return a version, or None."""
-    return _terms(await tx.row("terms.one", version=version))
+    return await read_one(tx, Terms, "terms.one", version=version)
 
 
 async def in_force(tx: Transaction, today: date) -> Terms | None:
     """Return the version that applies on a date. None if there is none yet."""
-    return _terms(await tx.row("terms.in_force", today=today.isoformat()))
+    return await read_one(tx, Terms, "terms.in_force", today=today.isoformat())
 
 
 async def accept(tx: Transaction, account_id: str, version: str, *, accepted_at: datetime, now: datetime) -> bool:
@@ -57,7 +57,3 @@ async def accepted_at(tx: Transaction, account_id: str, version: str) -> datetim
 async def has_accepted_any(tx: Transaction, account_id: str) -> bool:
     """Return whether a user ever accepted terms here. Everybody has who registered here."""
     return await tx.row("terms.accepted_any", account_id=account_id) is not None
-
-
-def _terms(row: Row | None) -> Terms | None:
-    return None if row is None else read(Terms, row)

@@ -9,7 +9,7 @@ from typing import Literal
 
 from messages.conduct import Finding, What
 from store.contract import Conflict, Transaction
-from store.fields import read, run_with, values_of
+from store.fields import read, read_one, run_with, values_of
 from store.paging import Key, paged
 
 State = Literal["open", "referred", "closed"]
@@ -71,8 +71,7 @@ async def insert(tx: Transaction, report: Report, *, year: int, now: datetime, s
 
 async def get(tx: Transaction, case_id: str) -> Case | None:
     """Return a case, or None."""
-    row = await tx.row("conduct.one", case_id=case_id)
-    return None if row is None else read(Case, row)
+    return await read_one(tx, Case, "conduct.one", case_id=case_id)
 
 
 async def reported_person(tx: Transaction, case_id: str) -> tuple[str | None, str | None]:

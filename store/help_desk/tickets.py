@@ -9,7 +9,7 @@ from typing import Literal
 
 from messages.ticket import Category, TicketOpened
 from store.contract import Conflict, Transaction, as_text
-from store.fields import read, run_with, values_of
+from store.fields import read_one, run_with, values_of
 
 State = Literal["open", "resolved", "closed"]
 Act = Literal[
@@ -73,8 +73,7 @@ async def insert(tx: Transaction, message: TicketOpened, *, year: int, now: date
 
 async def get(tx: Transaction, ticket_id: str) -> Ticket | None:
     """Return a ticket, or None."""
-    row = await tx.row("tickets.one", ticket_id=ticket_id)
-    return None if row is None else read(Ticket, row)
+    return await read_one(tx, Ticket, "tickets.one", ticket_id=ticket_id)
 
 
 async def store_step(tx: Transaction, after: Ticket, step: Step) -> Ticket:

@@ -209,6 +209,5 @@ async def _first_records(tx: Transaction, progress: Row) -> tuple[int, int, int 
 
 
 async def _progress(tx: Transaction) -> Row:
-    progress = await tx.row("fills.unread_messages")
-    assert progress is not None, "the migration makes the row"
+    (progress,) = await tx.rows("fills.unread_messages")  # The migration makes the row.
     return progress

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from datetime import datetime
 
 from store.contract import Transaction, as_text
-from store.fields import read
+from store.fields import read, read_one
 from store.history.requests import Copy
 from store.paging import paged
 
@@ -20,8 +20,7 @@ async def reports(tx: Transaction) -> dict[str, int]:
 
 async def oldest_report(tx: Transaction, key_id: str) -> Copy | None:
     """Return the oldest stored report of a key."""
-    row = await tx.row("key_uses.oldest_report", key_id=key_id)
-    return None if row is None else read(Copy, row)
+    return await read_one(tx, Copy, "key_uses.oldest_report", key_id=key_id)
 
 
 async def every_report(tx: Transaction, *, kept_since: datetime) -> AsyncIterator[Copy]:

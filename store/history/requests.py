@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from messages.history import Period
 from store.contract import Row, Transaction, as_text
-from store.fields import count_with, read, run_with
+from store.fields import count_with, read, read_one, run_with
 from store.paging import Key, paged
 
 
@@ -198,5 +198,4 @@ async def copies(tx: Transaction, request_id: str) -> Sequence[Copy]:
 
 async def copy_of_message(tx: Transaction, seq: int) -> Copy | None:
     """Return the answer to a message, or None."""
-    row = await tx.row("history.copy_of_message", seq=seq)
-    return None if row is None else read(Copy, row)
+    return await read_one(tx, Copy, "history.copy_of_message", seq=seq)

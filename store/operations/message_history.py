@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from store.contract import Row, Transaction, as_moment
+from store.fields import read
 from store.operations import unprocessed
 from store.operations.message_attempts import PastAttempt, attempts_of
 
@@ -99,12 +100,9 @@ async def story(tx: Transaction, message: Row) -> MessageHistory:
         events.append(Event(settled_at, message["state"], _reason(message["answer"])))
     for row in await tx.rows("outbox.of_message", seq=message["seq"]):
         events += [_left(row), *[_act(act) for act in await tx.rows("overview.acts", object=f"outbox {row['no']}")]]
-    return MessageHistory(
-        seq=message["seq"],
-        sender=message["sender"],
-        message_id=message["message_id"],
-        kind=message["kind"],
-        state=message["state"],
+    return read(
+        MessageHistory,
+        message,
         lost_attempts=0 if lost is None else int(lost["count"]),
         events=tuple(sorted(events, key=lambda event: event.at)),
         attempts=await attempts_of(tx, message, last_cause=_reason(message["answer"])),

@@ -257,8 +257,7 @@ async def reconcile(tx: Transaction, keys: Keys | None = None, *, places_max: in
         keys: The keys of the audit trail. None if the site has set none.
         places_max: How many places of each violation are named.
     """
-    waiting = await tx.row("deferred.count")
-    assert waiting is not None
+    (waiting,) = await tx.rows("deferred.count")
     inbox = {row["state"]: int(row["number"]) for row in await tx.rows("inbox.counts")}
     letters = {row["state"]: int(row["number"]) for row in await tx.rows("dead_letters.counts")}
     retired = await retention.tallied(tx)

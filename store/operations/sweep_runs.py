@@ -31,8 +31,7 @@ async def has_run(tx: Transaction, sweep: str, on: date) -> bool:
 
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:
     """Note a step of a run, and keep other machines' steps waiting until the commit. Return the notices of all steps."""
-    row = await tx.row("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)
-    assert row is not None
+    (row,) = await tx.rows("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)
     return int(row["notices"])
 
 

@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple
 
 from messages.patient import PatientAlertPosted
 from store.contract import Row, Transaction, as_text
-from store.fields import read, run_with
+from store.fields import read, read_one, run_with
 from store.operations.audit import Operator, record_act
 from store.paging import paged
 from store.patients import patients
@@ -54,8 +54,7 @@ async def post(
 
 async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:
     """Return an alert, or None."""
-    row = await tx.row("alerts.one", alert_id=alert_id)
-    return None if row is None else read(PostedAlert, row)
+    return await read_one(tx, PostedAlert, "alerts.one", alert_id=alert_id)
 
 
 async def withdraw(tx: Transaction, alert_id: str, *, by: str, now: datetime) -> bool:

@@ -99,8 +99,7 @@ async def record_decision(tx: Transaction, act: str, key: str, *, was: str, beco
 
 async def resolve(tx: Transaction, key: str, part: str) -> tuple[bool, str]:
     """Return whether two persons share a key, and the present patient id of the person that ``part`` names."""
-    row = await tx.row("sharing.named", key=key, one=key + part)
-    assert row is not None
+    (row,) = await tx.rows("sharing.named", key=key, one=key + part)
     if row["is_apart"] == 1:
         return True, row["one_means"] or key + part
     return False, row["key_means"] or key

@@ -105,8 +105,7 @@ async def mixes(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[
 
 async def counts(tx: Transaction, from_at: datetime, to_at: datetime) -> tuple[int, int]:
     """Return how many proposals to merge wait, and how many of them came between two moments."""
-    row = await tx.row("proposals.counts", from_at=as_text(from_at), to_at=as_text(to_at))
-    assert row is not None
+    (row,) = await tx.rows("proposals.counts", from_at=as_text(from_at), to_at=as_text(to_at))
     return row["number"], row["new"]
 
 

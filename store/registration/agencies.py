@@ -9,7 +9,7 @@ from datetime import date, datetime
 from messages.approval import ApprovalAgencyListReceived
 from messages.message import normalise_address
 from store.contract import Transaction
-from store.fields import run_with, values_of
+from store.fields import run_with
 from store.paging import paged
 
 
@@ -37,16 +37,8 @@ async def replace_list(tx: Transaction, message: ApprovalAgencyListReceived, *, 
     """Replace the list of an agency. People who are not on the new list are marked."""
     agency_key, sent_on = normalise_agency(message.agency), message.sent_on.isoformat()
     names = {normalise_address(person.email): person.name for person in message.persons}
-    values = values_of(
-        "agencies.insert_list",
-        message,
-        agency_key=agency_key,
-        persons=len(names),
-        recorded_by=message.administrator,
-        received_at=now,
-        seq=seq,
-    )
-    await tx.run("agencies.insert_list", **values)
+    facts = {"agency_key": agency_key, "persons": len(names), "recorded_by": message.administrator}
+    await run_with(tx, "agencies.insert_list", message, **facts, received_at=now, seq=seq)
     await tx.run("agencies.drop_all", agency_key=agency_key, dropped_on=sent_on)
     await tx.insert_all("agencies.list_person", [(agency_key, key, name, sent_on) for key, name in names.items()])
 

@@ -124,9 +124,7 @@ async def waiting_on_applicants(tx: Transaction, *, before: datetime, page: int 
 async def waiting_on_programme(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[WaitingRegistration]]:
     """Yield the registrations that wait for an administrator or the programme manager, oldest first (rule 11)."""
     async for rows in paged(tx, "registrations.waiting_on_programme", page=page, after=_LONGEST_WAITING_FIRST):
-        yield [
-            WaitingRegistration(r["registration_id"], r["role"], r["state"], as_moment(r["state_since"])) for r in rows
-        ]
+        yield [read(WaitingRegistration, row, since=as_moment(row["state_since"])) for row in rows]
 
 
 async def pending_on_list(tx: Transaction, agency_key: str, *, page: int = 500) -> AsyncIterator[Sequence[str]]:

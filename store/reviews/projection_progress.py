@@ -61,8 +61,7 @@ class Page:
 
 async def progress(tx: Transaction) -> Progress:
     """Return how far the projection has read."""
-    row = await tx.row("stream.progress")
-    assert row is not None, "the migration makes the row"
+    (row,) = await tx.rows("stream.progress")  # The migration makes the row.
     return Progress(*row)
 
 
@@ -74,8 +73,7 @@ async def lease(tx: Transaction, *, leased_by: str, now: datetime, leased_until:
 
 async def horizon(tx: Transaction) -> Horizon:
     """Return the newest message, and the transactions that may still add an older one. The order of these two queries matters."""
-    newest = await tx.row("stream.newest")
-    assert newest is not None
+    (newest,) = await tx.rows("stream.newest")
     return Horizon(newest["seq"], frozenset(row["writer"] for row in await tx.rows("stream.writers")))
 
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from messages.values.identifiers import prescribing_number
 from store.contract import Row, Transaction, as_text
+from store.fields import full_name, run_with
 from store.paging import paged
 
 
@@ -82,15 +83,7 @@ def _numbers(row: Row) -> Numbers:
 async def prescribers(tx: Transaction, *, page: int = 5000) -> AsyncIterator[Sequence[Prescriber]]:
     """Yield the active accounts of prescribers, page by page."""
     async for rows in paged(tx, "reviews.prescribers", page=page, after={"after": ("no", 0)}):
-        yield [
-            Prescriber(
-                row["account_id"],
-                row["email"],
-                f"{row['first_name']} {row['last_name']}",
-                _numbers(row),
-            )
-            for row in rows
-        ]
+        yield [Prescriber(row["account_id"], row["email"], full_name(row), _numbers(row)) for row in rows]
 
 
 async def insert(
@@ -180,12 +173,13 @@ async def note_refusal(
     tx: Transaction, *, requester_id: str, on_behalf_of: str | None, code: str, now: datetime, seq: int
 ) -> None:
     """Store a refused query without the patient: who, when and why (rule 24)."""
-    await tx.run(
+    await run_with(
+        tx,
         "reviews.note_refusal",
         requester_id=requester_id,
         on_behalf_of=on_behalf_of,
         code=code,
-        asked_at=as_text(now),
+        asked_at=now,
         seq=seq,
     )
 

@@ -61,8 +61,7 @@ async def next_span(tx: Transaction, start: Position, *, upto: int, limit: int) 
 
 async def position(tx: Transaction, job: _Job) -> Position:
     """Return where a job goes on. A process of an earlier release may have moved it, by whole messages."""
-    row = await tx.row("spans.position", job=job)
-    assert row is not None, "the migration makes the row"
+    (row,) = await tx.rows("spans.position", job=job)  # The migration makes the row.
     stored = Position(*json.loads(row["resumes_at"]))
     return stored if stored.seq == row["passed_seq"] + 1 else Position(row["passed_seq"] + 1)
 

@@ -257,8 +257,7 @@ async def missed_counts(tx: Transaction, *, from_on: date, to_on: date) -> Mappi
 
 async def counts(tx: Transaction) -> Mapping[str, int]:
     """Return the number of rows in each computed table."""
-    row = await tx.row("treatments.counts")
-    assert row is not None
+    (row,) = await tx.rows("treatments.counts")
     return {
         name.replace("_", " "): row[name] for name in ("records", "treatments", "missed_reviews", "clinical_alerts")
     }

@@ -12,7 +12,7 @@ from messages.message import normalise_address
 from messages.registration import Applicant
 from store.accounts import credentials
 from store.accounts.credentials import CredentialStatus, normalise_number
-from store.contract import Transaction, as_moment, as_text
+from store.contract import Transaction, as_text
 from store.fields import read, run_with
 
 IMPORT: Final = "import"
@@ -57,20 +57,14 @@ async def insert_link(
 
 async def dispenser_details(tx: Transaction, dispenser: str) -> DispenserDetails:
     """Return the phone number and the closing day of a registered dispenser."""
-    row = await tx.row("imports.dispenser", dispenser=dispenser)
-    assert row is not None
+    (row,) = await tx.rows("imports.dispenser", dispenser=dispenser)
     return read(DispenserDetails, row)
 
 
 async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
     """Return what is known about a CSP registration, or None."""
     row = await tx.row("imports.license", number_key=normalise_number(number))
-    if row is None:
-        return None
-    lapses_on, as_of = date.fromisoformat(row["lapses_on"]), as_moment(row["as_of"])
-    return CredentialStatus(
-        "csp", number, row["status"], lapses_on, as_of, row["holder_name"], row["holder_email"], row["npi"]
-    )
+    return None if row is None else read(CredentialStatus, row, kind="csp", number=number)
 
 
 async def has_review(

@@ -8,7 +8,7 @@ from cyclopts import App, Parameter
 
 from messages.errors import Permanent
 from store.patients import alerts
-from workers.cli.app import EVERYTHING, AsJson, Most, Why, decision, existing_store, site_settings
+from workers.cli.app import EVERYTHING, AsJson, Most, Why, decision, existing_store, or_any, site_settings
 from workers.cli.output import moment, print_fields, print_json, print_list
 from workers.operating.operator_actions import read_alert
 
@@ -27,9 +27,8 @@ async def list_(
     json: AsJson = False,
 ) -> None:
     """List alerts, newest first, without the patient and the text."""
-    which = "" if state == "any" else state
     async with existing_store(site_settings()) as store:
-        rows = await store.read(lambda tx: alerts.listed(tx, state=which, before=before, most=most))
+        rows = await store.read(lambda tx: alerts.listed(tx, state=or_any(state), before=before, most=most))
     print_list(
         f"Alerts ({state})",
         rows,

@@ -8,12 +8,12 @@ import select
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, nullcontext
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, date, datetime, tzinfo
 from importlib import metadata
 from pathlib import Path
 from typing import Annotated
 
-from cyclopts import App, CycloptsError, Parameter, validators
+from cyclopts import App, CycloptsError, Parameter, Token, validators
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import Misconfigured, PmpError, Transient
@@ -216,6 +216,31 @@ MessageId = Annotated[
     str,
     Parameter(help="The id of the message. Use the same id to send it again safely.", validator=_fits_amqp),
 ]
+
+
+def day_of(text: str, *, option: str) -> date:
+    """Return the day that an option names.
+
+    Raises:
+        WrongUse: it is no day. The text shows how to write one.
+    """
+    try:
+        return read_date(text)
+    except ValueError:
+        raise WrongUse(f"Write {option} as 1980-01-31 or 1/31/1980.") from None
+
+
+def _day(_: object, tokens: Sequence[Token]) -> date:
+    return day_of(tokens[0].value, option=tokens[0].keyword or "the date")
+
+
+DAY = Parameter(converter=_day)
+"""Makes an option take 1980-01-31 and 1/31/1980: ``Annotated[date, DAY]``."""
+
+
+def or_any(choice: str) -> str:
+    """Return a choice as a filter of the store, where '' means any."""
+    return "" if choice == "any" else choice
 
 
 def moment_of(text: str, zone: tzinfo, *, option: str) -> datetime:

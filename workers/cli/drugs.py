@@ -21,7 +21,7 @@ from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug, in_force
 from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings, store_to_change
 from workers.cli.drug_loads import download, print_report, read_file, read_stream, read_strengths_file
-from workers.cli.output import hint, print_json, print_list, say
+from workers.cli.output import hint, print_json, print_list, print_result, say
 from workers.factory import now
 from workers.local.example_drugs import add_examples
 
@@ -103,10 +103,7 @@ async def revert(
     async with store_to_change(settings) as store:
         if not await drug_changes.take_back(store, digits, now=now()):
             raise Permanent(f"{digits} has no correction. `pmp drugs list --corrections` shows those that exist.")
-    if json:
-        print_json({"reverted": digits})
-    else:
-        say(f"The correction of {digits} is taken back.")
+    print_result({"reverted": digits}, f"The correction of {digits} is taken back.", json=json)
 
 
 @app.command

@@ -17,11 +17,9 @@ from handlers.program.policy import Policy
 from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
 from store.contract import Row, Store, Transaction
-from store.operations.audit import record_act
 from store.switching.exports import Query
-from workers.cli.app import AsJson, Why, WrongUse, decision, site_settings, store_to_change
+from workers.cli.app import AsJson, Why, WrongUse, day_of, decision, site_settings, store_to_change
 from workers.cli.files import refuse_unwritable, writing
-from workers.cli.options import day_of
 from workers.cli.output import counted, hint, print_json, progress_bar, say
 
 What = Literal["dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups"]
@@ -51,14 +49,9 @@ async def export(
     about = f"{what} from {period[0]} to {period[1]}" if from_on or to_on else what
     written = left_out = 0
     async with store_to_change(settings) as store:
-
-        async def record(act: str, text: str) -> None:
-            await store.write(
-                lambda tx: record_act(tx, act, text, operator=decided.operator, why=why, now=decided.now())
-            )
-
         with _new_private_file(file) as out, progress_bar(f"Export {what}", quiet=json) as bar:
-            await record("export begun", about)  # A killed export leaves data on the disk, too.
+            # A killed export leaves data on the disk, too.
+            await store.write(lambda tx: decided.record(tx, "export begun", about))
             writer = csv.writer(out)
             writer.writerow(table.header)
             async for lines in _pages(store, table, period, settings.programme):
@@ -66,7 +59,7 @@ async def export(
                 writer.writerows(complete)
                 written, left_out = written + len(complete), left_out + len(lines) - len(complete)
                 bar.move_to(written)
-        await record("export finished", f"{about}: {counted(written, 'row')}")
+        await store.write(lambda tx: decided.record(tx, "export finished", f"{about}: {counted(written, 'row')}"))
     if json:
         print_json({"what": what, "written": written, "left_out": left_out})
     else:

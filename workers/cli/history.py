@@ -19,9 +19,8 @@ from handlers.secrets import Vault
 from messages.card import CardChecked
 from messages.history import Animal, Criteria, HistoryActivityRequested, HistoryCopyRequested, IdentityDocument, Period
 from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
-from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
+from workers.cli.app import AT_FAULT, DAY, GOOD, AsJson, WrongUse, broker_url, site_settings
 from workers.cli.files import APP_ID, read, refuse_unwritable, writing
-from workers.cli.options import DAY
 from workers.cli.output import counted, hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.submissions import show_answer
 from workers.client import Publisher

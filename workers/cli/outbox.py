@@ -11,7 +11,7 @@ from handlers.program.dates import counted
 from store.contract import Row, Store, Transaction, as_moment
 from store.messaging import outbox
 from store.operations.message_history import addressee
-from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, decision, existing_store, site_settings
+from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, decision, existing_store, or_any, site_settings
 from workers.cli.output import age, print_json, print_list, say
 from workers.factory import now
 from workers.operating.operator_actions import NEVER_SEND, SEND_AGAIN, Action, hurry_mails, matching_outgoing
@@ -23,6 +23,10 @@ Channel = Annotated[Literal["any", "mail", "event", "answer"], Parameter(help="O
 Name = Annotated[str, Parameter(help="Only with this name, such as ticket.opened.")]
 _STATE = Parameter(help="Only in this state.")
 _FIELDS = "no channel name destination state attempts created_at due_at settled_at reply seq".split()
+_NEXT_STEPS = {
+    "Held e-mails may have arrived. Ask the recipient before you send one again.": frozenset({"held"}),
+    "Send again: `pmp outbox release NO --why …`. Never send: `pmp outbox discard NO --why …`.": SEND_AGAIN.states,
+}
 
 
 @app.command(name="list")
@@ -44,8 +48,8 @@ async def outbox_list(
 
     async def unit(tx: Transaction) -> Sequence[Row]:
         if is_everything:
-            return await outbox.listed(tx, channel=_or_any(channel), name=name, state=_or_any(state), most=most)
-        return await outbox.not_sent(tx, channel=_or_any(channel), name=name, most=most)
+            return await outbox.listed(tx, channel=or_any(channel), name=name, state=or_any(state), most=most)
+        return await outbox.not_sent(tx, channel=or_any(channel), name=name, most=most)
 
     async with existing_store(site_settings()) as store:
         rows = list(reversed(await store.read(unit)))
@@ -65,18 +69,7 @@ async def outbox_list(
         },
         json=json,
         fields=_FIELDS,
-        next_steps=[
-            *(
-                ["Held e-mails may have arrived. Ask the recipient before you send one again."]
-                if "held" in states
-                else []
-            ),
-            *(
-                ["Send again: `pmp outbox release NO --why …`. Never send: `pmp outbox discard NO --why …`."]
-                if states & SEND_AGAIN.states
-                else []
-            ),
-        ],
+        next_steps=[step for step, about in _NEXT_STEPS.items() if states & about],
     )
 
 
@@ -143,7 +136,7 @@ async def _act(
     action: Action, numbers: Sequence[int], words: tuple[str, str], filters: tuple[str, str, str], *,
     all_matching: bool, why: str, dry_run: bool, json: bool,
 ) -> int:  # fmt: skip
-    channel, name, state = map(_or_any, filters)
+    channel, name, state = map(or_any, filters)
 
     async def matching(store: Store) -> Sequence[int]:
         return await matching_outgoing(store, action, channel=channel, name=name, state=state)
@@ -153,8 +146,3 @@ async def _act(
         why=why, dry_run=dry_run, json=json,
     )  # fmt: skip
     return code
-
-
-def _or_any(choice: str) -> str:
-    """Return the filter of the store: '' means any."""
-    return "" if choice == "any" else choice

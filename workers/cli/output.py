@@ -69,6 +69,14 @@ def print_json(document: object) -> None:
     sys.stdout.write(json.dumps(document, default=_as_json, ensure_ascii=True, indent=2) + "\n")
 
 
+def print_result(document: object, sentence: str, *, json: bool) -> None:
+    """Print what a command did: as JSON for a program, or else as a sentence."""
+    if json:
+        print_json(document)
+    else:
+        say(sentence)
+
+
 def _as_json(value: object) -> object:
     if isinstance(value, datetime):
         return as_text(value)
@@ -212,14 +220,7 @@ def progress_bar(doing: str, total: int | None = None, *, quiet: bool = False) -
         yield Bar()
         return
     from rich.console import Console  # noqa: PLC0415 - most commands need no bar
-    from rich.progress import (  # noqa: PLC0415
-        BarColumn,
-        Progress,
-        SpinnerColumn,
-        TaskProgressColumn,
-        TextColumn,
-        TimeElapsedColumn,
-    )
+    from rich.progress import BarColumn, Progress, SpinnerColumn, TaskProgressColumn, TextColumn, TimeElapsedColumn  # noqa: PLC0415
 
     numbers = [] if total is None else [BarColumn(), TaskProgressColumn()]
     progress = Progress(

@@ -22,7 +22,6 @@ from messages.patient import (
     PatientToldApart,
 )
 from messages.values.typed import plain_zip
-from store.operations.audit import record_act
 from store.patients import proposals
 from store.patients.proposals import State
 from workers.cli.app import (
@@ -92,11 +91,7 @@ async def show(no: No, /, *, why: Why, json: AsJson = False) -> None:
         stored = await store.read(lambda tx: proposals.get(tx, no))
         if stored is None:
             raise _unknown(no)
-        await store.write(
-            lambda tx: record_act(
-                tx, "patients compared", f"proposal {no}", operator=decided.operator, why=why, now=decided.now()
-            )
-        )
+        await store.write(lambda tx: decided.record(tx, "patients compared", f"proposal {no}"))
         found = await store.read(lambda tx: describe(tx, stored, policy, now=decided.now()))
     if json:
         print_json(found.model_dump(mode="json", exclude_none=True))
@@ -169,14 +164,8 @@ async def tell_apart(no: No, /, *, why: Why, by: Administrator) -> int:
     stored = await _stored(no)
     if not stored.is_mix:
         raise WrongUse(f"The persons of proposal {no} are separate. `pmp patients decline` keeps them separate.")
-    shared = {"patient_id": stored.patient_id}
-    return await _send(
-        PatientToldApart,
-        shared,
-        why,
-        by,
-        "The persons are told apart. Each has a report of their own now.",
-    )
+    done = "The persons are told apart. Each has a report of their own now."
+    return await _send(PatientToldApart, {"patient_id": stored.patient_id}, why, by, done)
 
 
 async def _stored(no: int) -> proposals.Proposal:

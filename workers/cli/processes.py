@@ -22,6 +22,7 @@ from workers.cli.app import (
     Why,
     WrongUse,
     broker_url,
+    day_of,
     decision,
     existing_store,
     own_settings,
@@ -29,7 +30,6 @@ from workers.cli.app import (
     store_to_change,
     warn,
 )  # fmt: skip
-from workers.cli.options import day_of
 from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
 from workers.factory import now, open_store, programme_of
 from workers.operating.operator_actions import run_sweep

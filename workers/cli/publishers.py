@@ -17,11 +17,10 @@ from messages.errors import Invalid, Misconfigured, Transient
 from messages.values.typed import plain_number
 from store.contract import Store, Transaction
 from store.dispensing import dispensers, publishers
-from store.operations.audit import record_act
 from workers.broker import users
 from workers.broker.management import Management
 from workers.cli.app import AsJson, Why, WrongUse, broker_url, decision, existing_store, site_settings, store_to_change
-from workers.cli.output import hint, print_json, say
+from workers.cli.output import hint, print_json, print_result, say
 from workers.factory import management_of
 from workers.operating.operator_actions import Decision
 from workers.settings import Settings
@@ -65,7 +64,7 @@ async def add(
         async def unit(tx: Transaction) -> Sequence[str]:
             named = await _registered(tx, dispenser)
             await publishers.add(tx, name, named)
-            await _record(tx, "publisher added", f"{name} for {' '.join(named)}", decided)
+            await decided.record(tx, "publisher added", f"{name} for {' '.join(named)}")
             return await publishers.dispensers_of(tx, name)
 
         reports_for = await store.write(unit)
@@ -88,7 +87,7 @@ async def password(name: Name, /, *, why: Why, json: AsJson = False) -> None:
     new = secrets.token_hex(_PASSWORD_BYTES)
     async with store_to_change(settings) as store:
         await _require(store, name, ("active",))
-        await store.write(lambda tx: _record(tx, "publisher password changed", name, decided))
+        await store.write(lambda tx: decided.record(tx, "publisher password changed", name))
         await users.delete_user(management, name)  # A new password alone would close no connection.
         await _set_login(management, settings, name, new)
     if json:
@@ -117,7 +116,7 @@ async def remove(
 
     async def unit(tx: Transaction) -> None:
         await publishers.remove(tx, name)
-        await _record(tx, "publisher removed", name, decided)
+        await decided.record(tx, "publisher removed", name)
 
     async with store_to_change(settings) as store:
         await _require(store, name, ("active", "removed"))
@@ -128,10 +127,7 @@ async def remove(
             hint(f"The workers now refuse {name}, but RabbitMQ still has its login. Repeat this command.")
             raise
         await store.write(lambda tx: publishers.forget(tx, name))
-    if json:
-        print_json({"name": name, "removed": True})
-    else:
-        say(f"{name} is removed.")
+    print_result({"name": name, "removed": True}, f"{name} is removed.", json=json)
 
 
 async def _take(settings: Settings, name: str, numbers: Sequence[str], decided: Decision, *, json: bool) -> None:
@@ -141,7 +137,7 @@ async def _take(settings: Settings, name: str, numbers: Sequence[str], decided: 
     async def unit(tx: Transaction) -> Sequence[str]:
         named = await _registered(tx, numbers)
         await publishers.take_from(tx, name, named)
-        await _record(tx, "publisher limited", f"{name} not for {' '.join(named)}", decided)
+        await decided.record(tx, "publisher limited", f"{name} not for {' '.join(named)}")
         return await publishers.dispensers_of(tx, name)
 
     async with store_to_change(settings) as store:
@@ -195,10 +191,6 @@ async def _set_login(management: Management, settings: Settings, name: str, new_
     if new_password is not None:
         await users.put_user(management, name, new_password)
     await users.permit(management, name, added_kinds(), others=settings.publishers)
-
-
-async def _record(tx: Transaction, act: str, about: str, decided: Decision) -> None:
-    await record_act(tx, act, about, operator=decided.operator, why=decided.why, now=decided.now())
 
 
 def _show(new_password: str) -> None:

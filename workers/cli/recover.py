@@ -20,7 +20,7 @@ from store.recovery.journal import Finding
 from workers.backlog.turns import Turns
 from workers.broker.queue_depths import depths
 from workers.cli.app import AsJson, broker_url, existing_store, moment_of, site_settings, store_of_any_age
-from workers.cli.output import counted, pointer, print_json, progress_bar, say, say_folded
+from workers.cli.output import counted, pointer, print_json, print_result, progress_bar, say, say_folded
 from workers.consuming.deferred import DeferredProcessor
 from workers.consuming.processor import Processor
 from workers.consuming.quarantine import Quarantine
@@ -157,8 +157,5 @@ async def _end_alert(settings: Settings, why: str, *, json: bool) -> int:
 
     async with existing_store(settings) as store:
         number = await store.write(unit)
-    if json:
-        print_json({"checked": number})
-    else:
-        say(f"{counted(number, 'finding')} checked.")
+    print_result({"checked": number}, f"{counted(number, 'finding')} checked.", json=json)
     return 0

@@ -18,7 +18,7 @@ from handlers.program.roles import Role
 from handlers.secrets import Vault, new_private_key
 from messages.errors import Misconfigured, PmpError
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, existing_store, own_settings, site_settings, warn
-from workers.cli.output import hint, print_json, print_list, say
+from workers.cli.output import hint, print_json, print_list, print_result, say
 from workers.factory import now
 from workers.local.site_file import running_site
 from workers.operating import key_uses
@@ -186,10 +186,7 @@ def public(*, json: AsJson = False) -> None:
     Exit code 78: no key is set.
     """
     for key_id, key in _public(site_settings().private_keys()).items():
-        if json:
-            print_json({"key_id": key_id, "public_key": key})
-        else:
-            say(f"{key_id} {key}")
+        print_result({"key_id": key_id, "public_key": key}, f"{key_id} {key}", json=json)
         return
     raise Misconfigured("No sealing key is set (PMP_SEALING_KEYS). `pmp keys new` creates one.")
 

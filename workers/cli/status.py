@@ -90,11 +90,8 @@ def _show_needs(found: Sequence[Need], *, is_checked: bool) -> None:
     if any(need.urgency == "now" for need in found):
         say(f"Not everything runs, and {things}:")
     elif not is_checked:
-        say(
-            f"The queues were not checked; {things}:"
-            if found
-            else "The queues were not checked; nothing else needs you."
-        )
+        rest = f"{things}:" if found else "nothing else needs you."
+        say(f"The queues were not checked; {rest}")
     else:
         say(f"Everything runs, but {things}:" if found else "Everything runs, and nothing needs you.")
     for need in found:

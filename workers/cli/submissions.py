@@ -12,7 +12,7 @@ from messages.answer import Answer
 from messages.errors import Permanent
 from store.contract import Row
 from store.dispensing import submissions
-from workers.cli.app import EVERYTHING, POSITIVE, AsJson, Most, existing_store, site_settings
+from workers.cli.app import EVERYTHING, POSITIVE, AsJson, Most, existing_store, or_any, site_settings
 from workers.cli.output import moment, print_fields, print_json, print_list, print_table, say, say_folded
 
 Report = Mapping[str, object]
@@ -47,17 +47,9 @@ async def list_(
     json: AsJson = False,
 ) -> None:
     """List submissions, newest first, with the number of records that still need a correction."""
+    filters = {"sender": sender, "status": or_any(status), "verdict": or_any(verdict)}
     async with existing_store(site_settings()) as store:
-        rows = await store.read(
-            lambda tx: submissions.listed(
-                tx,
-                sender=sender,
-                status="" if status == "any" else status,
-                verdict="" if verdict == "any" else verdict,
-                before=before,
-                most=most,
-            )
-        )
+        rows = await store.read(lambda tx: submissions.listed(tx, **filters, before=before, most=most))
     print_list(
         "Submissions",
         rows,

@@ -43,6 +43,10 @@ class Decision:
     why: str
     now: Callable[[], datetime]
 
+    async def record(self, tx: Transaction, act: str, about: str) -> None:
+        """Store what the operator did, with the reason."""
+        await record_act(tx, act, about, operator=self.operator, why=self.why, now=self.now())
+
 
 @dataclass(frozen=True, slots=True)
 class Action:
@@ -140,8 +144,7 @@ async def read_dead_letter(store: Store, no: int, reveal: Decision | None = None
     async def unit(tx: Transaction) -> Row | None:
         row = await dead_letters.get(tx, no)
         if row is not None and reveal is not None:
-            operator, why, now = reveal.operator, reveal.why, reveal.now()
-            await record_act(tx, "dead letter revealed", f"dead letter {no}", operator=operator, why=why, now=now)
+            await reveal.record(tx, "dead letter revealed", f"dead letter {no}")
         return row
 
     return await (store.read(unit) if reveal is None else store.write(unit))
@@ -169,8 +172,7 @@ async def run_sweep(store: Store, scheduler: Scheduler, sweep: AnySweep, on: dat
     """Run a sweep for a date, and store who wanted it. Return None if it has already run for that date."""
     written = await scheduler.run_sweep(sweep, on)
     if written is not None:
-        act = partial(record_act, operator=decision.operator, why=decision.why, now=decision.now())
-        await store.write(lambda tx: act(tx, "sweep run", f"{sweep.name} for {on}"))
+        await store.write(lambda tx: decision.record(tx, "sweep run", f"{sweep.name} for {on}"))
     return written
 
 
