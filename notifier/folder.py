@@ -6,14 +6,13 @@ import asyncio
 import email
 import email.policy
 import os
-import tempfile
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from messages.files.syncing import sync
+from messages.files.syncing import write_whole
 from notifier.render import Mail
 from notifier.transport import Accepted, BeforeFinal, Sent, ServerMisconfigured, Temporary
 
@@ -59,17 +58,7 @@ class FolderTransport:
 
     def _write(self, name: str, content: bytes) -> None:
         self._make()
-        handle, beside = tempfile.mkstemp(dir=self._folder, suffix=".part")
-        try:
-            with os.fdopen(handle, "wb") as file:
-                file.write(content)
-                file.flush()
-                os.fsync(file.fileno())
-            Path(beside).replace(self._folder / name)
-        except OSError:
-            Path(beside).unlink(missing_ok=True)
-            raise
-        sync(self._folder)
+        write_whole(self._folder / name, content, suffix=".part")
 
 
 @dataclass(frozen=True, slots=True)

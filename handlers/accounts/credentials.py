@@ -15,7 +15,7 @@ from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
 from messages.values.identifiers import dea_is_valid
-from messages.values.typed import read_npi, split_dea
+from messages.values.typed import plain_number, read_npi, split_dea
 from store.accounts import accounts, credentials
 from store.accounts.credentials import CredentialStatus
 
@@ -29,7 +29,7 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     number = await _number(context)
     if message.account_id is not None and message.credential == "dea":
         held = await credentials.number_of(context.tx, message.account_id, "dea")
-        if held != credentials.normalise_number(number):
+        if held != plain_number(number):
             await check_unused(context.tx, message.account_id, [number], field="number")
     as_of = min(message.as_of or context.now, context.now)
     ends_on = lapses_on(message.status, message.expires_on, context.policy.local_date(as_of))

@@ -29,7 +29,7 @@ async def supervisors_of(context: AnyContext, addresses: tuple[str, ...]) -> lis
     refused: list[Refuse] = []
     for place, address in enumerate(addresses):
         try:
-            account = await supervisor_of(context, address, field=f"supervisors.{place}")
+            account = await check_supervisor(context, address, f"supervisors.{place}")
             found.setdefault(account.account_id, account)
         except Refuse as refusal:
             refused.append(refusal)
@@ -87,7 +87,7 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
 async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
     """Approve or refuse a link, and e-mail the delegate (rule 23)."""
     message = context.message
-    supervisor = await supervisor_of(context, message.supervisor)
+    supervisor = await check_supervisor(context, message.supervisor, "supervisor")
     asked = [link for link in await named_links(context) if link.state == "asked"]
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
     # An approval gives access, so it is for one person: of several with one address, the one who asked last.
@@ -155,7 +155,7 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     The roster is the approved rows of the list ``delegates``. Applicants and closed accounts may be left out.
     """
     message = context.message
-    supervisor = await supervisor_of(context, message.supervisor)
+    supervisor = await check_supervisor(context, message.supervisor, "supervisor")
     roster = [one for one in await delegates.of_account(context.tx, supervisor.account_id) if one.state == "approved"]
     present = {normalise_address(one.delegate_email) for one in roster}
     needed = {normalise_address(one.delegate_email) for one in roster if one.delegate_state in _OPEN}
@@ -177,7 +177,7 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
 
 async def _pair(context: AnyContext, delegate_address: str, supervisor_address: str) -> tuple[Account, Account]:
     """Return the accounts of a delegate and a supervisor. Refuse an account that cannot have such a link."""
-    supervisor = await supervisor_of(context, supervisor_address)
+    supervisor = await check_supervisor(context, supervisor_address, "supervisor")
     return await check_delegate(context, delegate_address, "delegate"), supervisor
 
 

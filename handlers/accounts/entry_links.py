@@ -12,6 +12,7 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from handlers.rights.administrators import is_named
 from handlers.secrets.links import Link, hash_of, new_link
+from messages.registration import RegistrationEmailVerified
 from messages.session import SessionLinkOpened, SessionLinkRequested
 from store.accounts import entry_links, sessions
 from store.contract import Conflict
@@ -41,7 +42,7 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
     return DONE
 
 
-def hash_token(message: SessionLinkOpened, context: PrepareContext) -> str:
+def hash_token(message: SessionLinkOpened | RegistrationEmailVerified, context: PrepareContext) -> str:
     """Return the hash of the link's secret."""
     return hash_of(open_sealed(message.token, "token", context).secret)
 

@@ -54,9 +54,8 @@ async def _find(tx: Transaction, message: AccountLoginAttempted) -> Account | Re
     if message.session is None:
         return account
     applicant = await applicants.by_address(tx, message.address)
-    closed = await accounts.get(
-        tx, await addresses.last_closed(tx, message.address)
-    )  # its owner is told that it is closed
+    # The owner of a closed account is told that it is closed.
+    closed = await accounts.get(tx, await addresses.last_closed(tx, message.address))
     return account or applicant or closed
 
 
@@ -176,9 +175,8 @@ async def _admit(context: AnyContext, account: Account, code: str | None, sessio
         await use_code(context, account, factor, code)
     if session_hash is None:
         return await _accept(context, account, None)
-    return await _accept(
-        context, account, await begin(context, session_hash, "account", account.account_id, account.email)
-    )
+    session = await begin(context, session_hash, "account", account.account_id, account.email)
+    return await _accept(context, account, session)
 
 
 @handles(SessionCodeEntered, prepare=prepare_code, check_repeat=check_still_running)

@@ -74,10 +74,6 @@ class Source:
 _ANYONE = Source(None, "", None)
 
 
-def _is_foreign(known: Dispenser, sender: str) -> bool:
-    return sender not in known.submitters
-
-
 class RegisterChecks:
     """Check one batch with the register and the drug table. Either is None if the programme has none."""
 
@@ -110,16 +106,15 @@ class RegisterChecks:
         known = next((self._register[number] for number in numbers if number in self._register), None)
         if known is None:
             return Source(None, facility, self._unknown, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility))
-        is_foreign = _is_foreign(known, sender)
         facility = known.facility or facility
         mixed = Finding("R21.numbers", "PHA03") if self._is_mixed(numbers, known) else None
-        finding = self._foreign if is_foreign else mixed
+        finding = mixed if sender in known.submitters else self._foreign
         return Source(known, facility, finding, known.kind, bool(facility or known.exemptions))
 
     def foreign(self, dispenser: str, sender: str) -> Finding | None:
         """Return a finding if this sender may not report for the dispenser (rule 61)."""
         known = None if self._register is None else self._register.get(dispenser)
-        return None if known is None or not _is_foreign(known, sender) else self._foreign
+        return None if known is None or sender in known.submitters else self._foreign
 
     def _is_mixed(self, numbers: Sequence[str], known: Dispenser) -> bool:
         """Whether one of these numbers is another dispenser's, or not the one that the register has of this dispenser."""

@@ -9,7 +9,8 @@ from typing import Final
 from handlers.context import AnyContext
 from handlers.lists.reading import OtherOwner
 from handlers.outcomes import Refuse
-from handlers.rights.users import active_account, actor_of, check_contact
+from handlers.rights.patients import check_reviewer
+from handlers.rights.users import active_account, check_contact
 from messages.dispensation import DispensationListRequested
 from messages.message import normalise_address
 from store.accounts import accounts
@@ -42,9 +43,7 @@ async def anyone(_: AnyContext) -> Sequence[str]:
 
 async def prescriber(context: AnyContext) -> Sequence[str]:
     """Return the numbers of the prescriber, or of the supervisor for whom a delegate reads (rules 7, 52)."""
-    actor = await actor_of(context, _named(context, "reader"), context.message.on_behalf_of, field="reader")
-    if actor.role.queries not in ("yes", "for_supervisor"):
-        raise Refuse("no_reviews", "This role reviews no patients.", field="reader")
+    actor = await check_reviewer(context, _named(context, "reader"), "reader")
     return list(await reviews.numbers_of(context.tx, actor.acts_for))
 
 

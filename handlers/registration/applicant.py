@@ -9,7 +9,8 @@ from functools import partial
 from itertools import chain
 
 from handlers.accounts.delegates import supervisors_of
-from handlers.accounts.passwords import hash_first_password, open_sealed
+from handlers.accounts.entry_links import hash_token
+from handlers.accounts.passwords import hash_first_password
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.roles import Role
@@ -19,7 +20,7 @@ from handlers.registration.states import Facts, state_of
 from handlers.registration.transitions import close, load_for_step, role_of, save
 from handlers.registry import handles
 from handlers.rights.users import check_address_free
-from handlers.secrets.links import hash_of, new_link
+from handlers.secrets.links import new_link
 from messages.errors import FieldFault
 from messages.registration import (
     Applicant,
@@ -108,11 +109,6 @@ async def _check_answers(
 def _check_supervisors(supervisors: Collection[str], role: Role) -> None:
     if supervisors and not role.supervisor:
         raise Refuse("no_supervisors", "This role has no supervisor (rule 7).", field="supervisors")
-
-
-def hash_token(message: RegistrationEmailVerified, context: PrepareContext) -> str:
-    """Return the hash of the link's secret."""
-    return hash_of(open_sealed(message.token, "token", context).secret)
 
 
 @handles(RegistrationEmailVerified, prepare=hash_token)

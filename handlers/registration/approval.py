@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from handlers.accounts.delegates import notify_delegate, supervisor_of
+from handlers.accounts.delegates import notify_delegate
 from handlers.accounts.passwords import expires_on
 from handlers.accounts.suspensions import apply_credentials
 from handlers.context import HandlerContext
@@ -13,7 +13,7 @@ from handlers.registration import notices
 from handlers.registration.form import check_numbers, version_of
 from handlers.registration.transitions import check_ready, close, load_for_step, role_of, save
 from handlers.registry import handles
-from handlers.rights.users import has_full_access
+from handlers.rights.users import check_supervisor, has_full_access
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged, ApprovalSupervisorDecided
 from store.accounts import accounts, credentials, delegates, numbers
 from store.registration import documents, registrations
@@ -25,7 +25,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
     """Store a supervisor's decision. One approval is enough. E-mail the applicant if no supervisor is left (rule 7)."""
     message, registration_id = context.message, context.message.registration_id
     registration = await load_for_step(context, "supervisor_decided")
-    supervisor = await supervisor_of(context, message.supervisor)
+    supervisor = await check_supervisor(context, message.supervisor, "supervisor")
     ids = registration_id, supervisor.account_id
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
     if not await delegates.decide(context.tx, *ids, decision, now=context.now, reason=message.reason):

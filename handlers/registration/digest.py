@@ -33,13 +33,10 @@ async def _only(how_late: Lateness, context: DigestContext) -> AsyncIterator[Seq
 
 
 _DECIDE = "Approve or reject each one, or ask for what is missing."
-digest_section(10, "Registrations overdue for a decision", _DECIDE, page="admin_registration")(
-    partial(_waiting, "overdue")
-)
-digest_section(11, "Registrations late for a decision", _DECIDE, page="admin_registration")(partial(_waiting, "late"))
-digest_section(12, "Registrations waiting for a decision", _DECIDE, page="admin_registration")(
-    partial(_waiting, "in_time")
-)
+_section = partial(digest_section, to_do=_DECIDE, page="admin_registration")
+_section(10, "Registrations overdue for a decision")(partial(_waiting, "overdue"))
+_section(11, "Registrations late for a decision")(partial(_waiting, "late"))
+_section(12, "Registrations waiting for a decision")(partial(_waiting, "in_time"))
 
 
 @digest_section(

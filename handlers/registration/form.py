@@ -18,9 +18,16 @@ from handlers.program.roles import Role
 from messages.errors import FieldFault
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.registration import Applicant, Consent
-from messages.values.typed import read_dea, read_ncpdp, read_npi, read_phone_with_remark, read_prescriber_dea, split_dea
+from messages.values.typed import (
+    plain_number,
+    read_dea,
+    read_ncpdp,
+    read_npi,
+    read_phone_with_remark,
+    read_prescriber_dea,
+    split_dea,
+)
 from store.accounts import numbers, terms
-from store.accounts.credentials import normalise_number
 from store.accounts.numbers import Identity
 from store.registration.registrations import Registration
 
@@ -74,7 +81,7 @@ def _with_plain_numbers(form: Applicant) -> Applicant:
         if (value := getattr(form, name)) is not None:
             with suppress(ValueError):  # ``_impossible`` names it
                 plain[name] = read(value)
-    dea, suffix = plain.get("dea_number"), normalise_number(form.institution_dea_suffix or "")
+    dea, suffix = plain.get("dea_number"), plain_number(form.institution_dea_suffix or "")
     if dea and suffix and not split_dea(dea)[1] and plain.get("institution_dea_number", dea) == dea:
         # This is the institution's number. Without the suffix it would stand for all its prescribers.
         plain["dea_number"] = f"{dea}-{suffix}"
@@ -96,7 +103,7 @@ def _impossible(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
             except ValueError as error:
                 yield name, str(error)
     for name in ("csp_number", "license_number", "badge_number", "institution_dea_suffix"):
-        if (value := getattr(form, name)) is not None and not normalise_number(value):
+        if (value := getattr(form, name)) is not None and not plain_number(value):
             yield name, "must have letters or digits"
 
 

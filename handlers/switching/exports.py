@@ -22,7 +22,7 @@ from messages.patient import IdentifyingFacts
 from messages.sheets import tables
 from messages.sheets.cells import text_of
 from messages.sheets.sheet import Sheet
-from store.accounts.credentials import normalise_number
+from messages.values.typed import plain_number
 from store.contract import Row, Transaction, as_moment
 from store.dispensing import dispensers, registrants
 from store.switching import exports
@@ -102,7 +102,7 @@ async def _account(tx: Transaction, row: Row, policy: Policy) -> list[str]:
         values[name] = row[name] or values.get(name)
     values["employer_name"] = row["facility"] or values.get("employer_name")
     for credential, number in (await exports.numbers_of(tx, account_id)).items():
-        if number != normalise_number(values.get(f"{credential}_number") or ""):
+        if number != plain_number(values.get(f"{credential}_number") or ""):
             values[f"{credential}_number"] = number
     if row["state"] == "suspended":
         values["suspended_for"], values["suspended_until"] = await exports.suspension_of(tx, account_id)

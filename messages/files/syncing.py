@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import tempfile
 from pathlib import Path
 
 
@@ -13,3 +14,17 @@ def sync(path: Path) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
+
+
+def write_whole(file: Path, content: bytes, *, prefix: str = "tmp", suffix: str = "") -> None:
+    """Write a private file that survives a power cut. Until it is complete, it has a name with this prefix and suffix."""
+    handle, beside = tempfile.mkstemp(suffix, prefix, file.parent)
+    try:
+        with os.fdopen(handle, "wb") as out:
+            out.write(content)
+            out.flush()
+            os.fsync(handle)
+        Path(beside).replace(file)
+    finally:
+        Path(beside).unlink(missing_ok=True)
+    sync(file.parent)

@@ -36,7 +36,7 @@ class CredentialStatus:
     def as_row(self, seq: int) -> tuple[Value, ...]:
         """Return the values in the order of the parameters of ``credentials.put``."""
         return (
-            self.kind, normalise_number(self.number), self.status, self.lapses_on.isoformat(), as_text(self.as_of),
+            self.kind, plain_number(self.number), self.status, self.lapses_on.isoformat(), as_text(self.as_of),
             self.holder_name, self.holder_email, normalise_address(self.holder_email), self.npi, seq,
         )  # fmt: skip
 
@@ -79,13 +79,13 @@ def normalise_number(number: str) -> str:
 
 async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:
     """Store what one message reports, each number once. Return how many statuses were new."""
-    latest = {(one.kind, normalise_number(one.number)): one for one in statuses}
+    latest = {(one.kind, plain_number(one.number)): one for one in statuses}
     return await tx.insert_all("credentials.put", [one.as_row(seq) for one in latest.values()])
 
 
 async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) -> None:
     """Store that an account has the credential with this number from now on."""
-    await tx.run("credentials.hold_number", account_id=account_id, credential=kind, number_key=normalise_number(number))
+    await tx.run("credentials.hold_number", account_id=account_id, credential=kind, number_key=plain_number(number))
 
 
 async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None:
@@ -94,7 +94,7 @@ async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None
         ("csp", form.csp_number), ("dea", form.dea_number), ("license", form.license_number),
     )  # fmt: skip
     for kind, number in numbers:
-        if number is not None and normalise_number(number):
+        if number is not None and plain_number(number):
             await set_number(tx, account_id, kind, number)
 
 

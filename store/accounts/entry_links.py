@@ -7,7 +7,7 @@ from datetime import datetime
 
 from messages.message import normalise_address
 from store.contract import Transaction, as_text
-from store.fields import count_with, read_one
+from store.fields import count_with, read_one, run_with
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,14 +29,8 @@ async def insert(
     """Store a new link. Earlier links of the address no longer work."""
     key = normalise_address(address)
     await tx.run("entry_links.replace", address_key=key)
-    await tx.run(
-        "entry_links.insert",
-        link_id=link_id,
-        address_key=key,
-        secret_hash=secret_hash,
-        requested_at=as_text(now),
-        expires_at=as_text(expires_at),
-    )
+    times = {"requested_at": now, "expires_at": expires_at}
+    await run_with(tx, "entry_links.insert", link_id=link_id, address_key=key, secret_hash=secret_hash, **times)
 
 
 async def get_open(tx: Transaction, link_id: str, now: datetime) -> EntryLink | None:

@@ -9,7 +9,7 @@ from datetime import date
 from messages.message import normalise_address
 from messages.registration import Applicant
 from messages.values.identifiers import DEA_LENGTH
-from store.accounts.credentials import normalise_number
+from messages.values.typed import plain_number
 from store.contract import Row, Transaction
 
 
@@ -60,14 +60,14 @@ class Holder:
 def personal(form: Applicant) -> Mapping[str, str]:
     """Return the numbers on a form that identify one person, by field. An institution's number does so only with a suffix."""
     numbers = {"dea_number": form.dea_number, "npi": form.npi}
-    if form.institution_dea_number and normalise_number(form.institution_dea_suffix or ""):
+    if form.institution_dea_number and plain_number(form.institution_dea_suffix or ""):
         numbers["institution_dea_suffix"] = f"{form.institution_dea_number}{form.institution_dea_suffix}"
-    return {field: key for field, number in numbers.items() if (key := normalise_number(number or ""))}
+    return {field: key for field, number in numbers.items() if (key := plain_number(number or ""))}
 
 
 async def holders(tx: Transaction, number: str) -> list[Holder]:
     """Return the accounts in any state and the open registrations that have a number, oldest first."""
-    key, found = normalise_number(number), []
+    key, found = plain_number(number), []
     dea, suffix = key[:DEA_LENGTH], key[DEA_LENGTH:]
     for row in await tx.rows(
         "numbers.holders", number=key, written=f"{dea}-{suffix}", institution=dea if suffix else ""
@@ -82,7 +82,7 @@ async def holders(tx: Transaction, number: str) -> list[Holder]:
 
 async def licensed(tx: Transaction, number: str) -> list[Holder]:
     """Return the accounts in any state whose state license or CSP registration has this number, oldest first."""
-    rows = await tx.rows("numbers.licensed", number=normalise_number(number))
+    rows = await tx.rows("numbers.licensed", number=plain_number(number))
     return [_holder(row, Applicant.model_validate_json(row["applicant"])) for row in rows]
 
 

@@ -134,9 +134,8 @@ async def patients_of_sound(tx: Transaction, among: Searched, sound: int) -> Seq
     Call this before you read the written forms that the projection has stored, because it deletes a file's patients afterwards.
     """
     seqs, spans = among.seqs, among.spans
-    if (
-        spans and among.missing is None
-    ):  # On PostgreSQL a file may have been committed since. A span would read it whole.
+    # On PostgreSQL a file may have been committed since. A span would read it whole.
+    if spans and among.missing is None:
         seqs = sorted({*seqs, *await unread_persons.messages(tx, most=SEARCHED_MAX + 1)})
         spans = _without(seqs, spans)
     found = await unread_persons.of_sound(tx, seqs, sound) if seqs else []
@@ -198,11 +197,8 @@ async def _with_gaps_apart(tx: Transaction, spans: Sequence[tuple[int, int]], pr
 
 async def _first_records(tx: Transaction, progress: Row) -> tuple[int, int, int | None]:
     """Return the messages after which and up to which the first unread records came, and the first message that is left out."""
-    passed, upto, missing = (
-        progress["passed_seq"],
-        progress["newest_seq"],
-        progress["unkeyed_seq"] or progress["late_seq"],
-    )
+    passed, upto = progress["passed_seq"], progress["newest_seq"]
+    missing = progress["unkeyed_seq"] or progress["late_seq"]
     if beyond := await tx.row("stream.page_end", after=passed, upto=upto, most=UNREAD_MAX):
         upto, missing = beyond["seq"] - 1, missing or beyond["seq"]
     return passed, upto, missing

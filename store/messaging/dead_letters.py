@@ -141,9 +141,8 @@ async def discard(tx: Transaction, no: int, *, operator: Operator, why: str, now
     if row is None or not await _resolve(tx, no, "discarded", operator=operator, why=why, now=now):
         return False
     known = await inbox.find_known(tx, row["sender"], row["message_id"])
-    await inbox.settle(
-        tx, row["seq"], "discarded", known.answer if known else None, now
-    )  # a duplicate gets the same answer
+    # A duplicate gets the same answer.
+    await inbox.settle(tx, row["seq"], "discarded", known.answer if known else None, now)
     return True
 
 

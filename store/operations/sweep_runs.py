@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from store.contract import Transaction
+from store.fields import run_with
 
 _DAYS_MAX: Final = 366  # notices about earlier days are of no use
 
@@ -27,6 +28,11 @@ async def days_since_last_run(tx: Transaction, sweep: str, today: date) -> Seque
 async def has_run(tx: Transaction, sweep: str, on: date) -> bool:
     """Return whether a sweep has run for a date."""
     return await tx.row("sweeps.has_run", sweep=sweep, for_date=on.isoformat()) is not None
+
+
+async def claim(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> bool:
+    """Store that a machine has run a sweep for a date. Return False if another one was first."""
+    return await run_with(tx, "sweeps.claim", sweep=sweep, for_date=on, ran_at=now, ran_by=by) > 0
 
 
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:

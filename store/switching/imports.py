@@ -10,8 +10,9 @@ from messages.import_ import ImportedAccount
 from messages.lists.accounts import NO_PASSWORD_ON
 from messages.message import normalise_address
 from messages.registration import Applicant
+from messages.values.typed import plain_number
 from store.accounts import credentials
-from store.accounts.credentials import CredentialStatus, normalise_number
+from store.accounts.credentials import CredentialStatus
 from store.contract import Transaction, as_text
 from store.fields import read, run_with
 
@@ -63,7 +64,7 @@ async def dispenser_details(tx: Transaction, dispenser: str) -> DispenserDetails
 
 async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
     """Return what is known about a CSP registration, or None."""
-    row = await tx.row("imports.license", number_key=normalise_number(number))
+    row = await tx.row("imports.license", number_key=plain_number(number))
     return None if row is None else read(CredentialStatus, row, kind="csp", number=number)
 
 

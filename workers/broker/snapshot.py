@@ -172,10 +172,8 @@ def with_computed_policies(broker: BrokerState) -> BrokerState:
 
 def _computed(queue: QueueState, policies: Sequence[PolicyState], operators: Sequence[PolicyState]) -> QueueState:
     """Apply one policy and one operator policy. Of two numbers the smaller one applies. Otherwise the operator's wins."""
-    policy, operator = (
-        _chosen(queue.name, queue.policy, policies),
-        _chosen(queue.name, queue.operator_policy, operators),
-    )
+    policy = _chosen(queue.name, queue.policy, policies)
+    operator = _chosen(queue.name, queue.operator_policy, operators)
     definition = dict(policy.definition) if policy else {}
     for key, value in operator.definition.items() if operator else ():
         own = definition.get(key)

@@ -30,9 +30,8 @@ async def add_portal_user(settings: Settings) -> SecretStr:
     url, management = settings.amqp_url.get_secret_value(), factory.management_of(settings)
     assert management is not None
     parts = urlsplit(url)
-    password = hmac.digest((parts.password or "").encode(), PORTAL_USER.encode(), "sha256").hex()[
-        :32
-    ]  # the same in each run
+    # It is the same in each run.
+    password = hmac.digest((parts.password or "").encode(), PORTAL_USER.encode(), "sha256").hex()[:32]
     await users.put_user(management, PORTAL_USER, password)
     await users.permit(management, PORTAL_USER, settings.publishers[PORTAL_USER])
     return SecretStr(parts._replace(netloc=f"{PORTAL_USER}:{password}@{parts.netloc.rpartition('@')[2]}").geturl())

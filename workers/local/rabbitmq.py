@@ -7,7 +7,7 @@ import os
 import secrets
 import socket
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -110,9 +110,10 @@ def _in_docker(say: Say, kept: Path | None) -> Iterator[Broker | None]:
             yield None
             return
         numbers = [box.ports[port] for port in ports]
-        _remember(kept, numbers)
-        if kept is not None and volume is not None and volume.is_new:
-            (kept / "volume").write_text(volume.name)
+        if kept is not None:
+            (kept / "ports").write_text(" ".join(map(str, numbers)))
+            if volume is not None and volume.is_new:
+                (kept / "volume").write_text(volume.name)
         how = f"RabbitMQ: {IMAGE} in Docker" + (f", with its data in the volume {volume.name}" if volume else "")
         say(how)
         places = [f"guest:{password}@{box.host}:{number}" for number in numbers]
@@ -160,11 +161,6 @@ def _same_as_before(kept: Path | None) -> tuple[str, list[int]]:
         write_private(kept / "password", secrets.token_hex(16))
     ports = (kept / "ports").read_text() if (kept / "ports").is_file() else ""
     return (kept / "password").read_text().strip(), [int(port) for port in ports.split()]
-
-
-def _remember(kept: Path | None, ports: Sequence[int]) -> None:
-    if kept is not None:
-        (kept / "ports").write_text(" ".join(map(str, ports)))
 
 
 def answers_amqp(host: str, port: int) -> bool:

@@ -67,9 +67,8 @@ async def up(settings: Settings, say: Say) -> None:
         programme = factory.programme_of(site)
         key = programme.vault.sealing_key
         public_key = (key.key_id, base64.b64encode(key.public_key).decode())
-        if (
-            is_private and site.transport == "folder"
-        ):  # so the first file gets its e-mail before a pharmacy is registered
+        # So the first file gets its e-mail before a pharmacy is registered.
+        if is_private and site.transport == "folder":
             site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
         needs_samples, logins, portal_login = False, {}, site.amqp_url
         if is_private:
@@ -86,11 +85,8 @@ async def up(settings: Settings, say: Say) -> None:
                 site = site.model_copy(update={"programme": open_to_any_pharmacy(site.programme)})
             if site.portal_listen:
                 portal_login = await add_portal_user(site)
-        with (
-            site_file(site, public_key, portal_login=portal_login, logins=logins)
-            if is_private
-            else nullcontext() as file
-        ):
+        for_clients = site_file(site, public_key, portal_login=portal_login, logins=logins)
+        with for_clients if is_private else nullcontext() as file:
             for line in whereabouts(site, public_key, file):
                 say(line)
             say(f"HTTP:         http://{site.entrance_listen}")

@@ -45,7 +45,8 @@ def with_acting_person(
     name = next((one for one in fitting if model.acted_by[one] == preferred), fitting[0])
     if "by" in model.model_fields:  # the other field names whom it is about
         return {**fields, "by": name, name: _value(model, name, user)}
-    others = {key: value for key, value in fields.items() if key not in model.acted_by or _is_required(model, key)}
+    optional = {key for key in model.acted_by if not model.model_fields[key].is_required()}
+    others = {key: value for key, value in fields.items() if key not in optional}
     return others | {name: _value(model, name, user)}
 
 
@@ -56,10 +57,6 @@ def _value(model: type[Message], name: str, user: SignedIn) -> str | None:
     if _is_address(model, name):
         return user.address if user.is_verified else None
     return user.id
-
-
-def _is_required(model: type[Message], name: str) -> bool:
-    return model.model_fields[name].is_required()
 
 
 @cache

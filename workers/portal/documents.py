@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import hashlib
-import os
-import tempfile
 from pathlib import Path
 from typing import Final
 
-from messages.files.syncing import sync
+from messages.files.syncing import write_whole
 
 BYTES_MAX: Final = 10 * 2**20
 """A phone's photo or a scan of a few pages is smaller."""
@@ -26,16 +24,7 @@ def keep(folder: Path, content: bytes) -> str:
     """Write a document so that it survives a power cut, and return its hash. A damaged copy is replaced."""
     sha256 = hashlib.sha256(content).hexdigest()
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    handle, name = tempfile.mkstemp(dir=folder, prefix=".upload-")
-    try:
-        with os.fdopen(handle, "wb") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(handle)
-        Path(name).replace(folder / sha256)
-    finally:
-        Path(name).unlink(missing_ok=True)
-    sync(folder)
+    write_whole(folder / sha256, content, prefix=".upload-")
     return sha256
 
 

@@ -127,15 +127,11 @@ class Form:
     def summary(self) -> list[tuple[str, str]]:
         """Return each error with the name of its field. Where several fields are shown, the text says which one it is."""
         labels = {name: one.label for name, one in self.fields.items() if one.label and one.widget != "link"}
-        return [
-            (
-                name,
-                text
-                if len(labels) < 2 or labels.get(name, "").casefold() in text.casefold()
-                else f"{labels[name]}: {text}",
-            )
-            for name, text in self.errors.items()
-        ]
+        found = []
+        for name, text in self.errors.items():
+            is_clear = len(labels) < 2 or labels.get(name, "").casefold() in text.casefold()
+            found.append((name, text if is_clear else f"{labels[name]}: {text}"))
+        return found
 
     def show_refusal(self, answer: Answer) -> None:
         """Show why the workers refused, at the fields that they name."""
@@ -169,12 +165,10 @@ class Form:
         elif named and named[0].label:
             one = named[0]
             self.fail(one.if_missing if code == "missing" else wording.fault(one.label, code, text), one.name)
+        elif text[:1].isupper():
+            self.fail(wording.plain(text))
         else:
-            self.fail(
-                wording.plain(text)
-                if text[:1].isupper()
-                else "Check your answers. Something is missing or not possible."
-            )
+            self.fail("Check your answers. Something is missing or not possible.")
 
 
 def _flat(parts: tuple[Field | Group, ...]) -> Iterator[Field]:

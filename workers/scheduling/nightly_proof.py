@@ -12,8 +12,8 @@ from typing import Final
 import structlog
 
 from handlers.program.policy import Policy
-from store.contract import Store, Transaction, as_text
-from store.operations import proofs
+from store.contract import Store, Transaction
+from store.operations import proofs, sweep_runs
 
 log = structlog.get_logger("pmp.proof")
 
@@ -55,6 +55,4 @@ class NightlyProof:
 
     async def _claim(self, tx: Transaction) -> bool:
         now = self.clock()
-        today = self.policy.local_date(now).isoformat()
-        claimed = await tx.run("sweeps.claim", sweep="proof", for_date=today, ran_at=as_text(now), ran_by=self.machine)
-        return bool(claimed)
+        return await sweep_runs.claim(tx, "proof", self.policy.local_date(now), by=self.machine, now=now)

@@ -20,14 +20,7 @@ from handlers.context import Programme
 from handlers.patients.duplicates import compare_new, writes_of
 from handlers.patients.rekeying import next_moves, write_moves
 from handlers.reviews.backlog import Backlog
-from handlers.reviews.projection import (
-    count_marked,
-    count_new,
-    numbers_of,
-    write,
-    write_changed,
-    write_new,
-)
+from handlers.reviews.projection import count_marked, count_new, numbers_of, write, write_changed, write_new
 from store.contract import Conflict, Store, Transaction
 from store.dispensing import unread_persons
 from store.patients import identities, rekeying
@@ -154,7 +147,7 @@ class TreatmentsProjection:
             self._leased_until = until if taken else None
         return self._leased_until is not None
 
-    async def _write(self, unit: Callable[[Transaction], Awaitable[None]]) -> None:
+    async def _write(self, unit: Callable[[Transaction], Awaitable[object]]) -> None:
         """Write what was counted.
 
         Raises:
@@ -212,7 +205,7 @@ class TreatmentsProjection:
             await self._write(partial(identities.add, found=written))
         for records, found in backlog.new():
             if is_rebuild:
-                await self._write(partial(_store, records=records))
+                await self._write(partial(treatments.add_records, records=records))
             else:
                 await self._add(records, found, may_exist=may_exist)
         for changed in backlog.changed():
@@ -285,10 +278,6 @@ class TreatmentsProjection:
 
         await self._write(unit)
         return len(marks)
-
-
-async def _store(tx: Transaction, records: Sequence[PatientRecord]) -> None:
-    await treatments.add_records(tx, records)
 
 
 async def _finish(tx: Transaction, numbers: str) -> None:

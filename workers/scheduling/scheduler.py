@@ -274,10 +274,7 @@ class Scheduler:
         return done
 
     async def _claim(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date) -> bool:
-        ran_at = as_text(self.clock())
-        return bool(
-            await tx.run("sweeps.claim", sweep=sweep.name, for_date=on.isoformat(), ran_at=ran_at, ran_by=self.machine)
-        )
+        return await sweep_runs.claim(tx, sweep.name, on, by=self.machine, now=self.clock())
 
     async def _finish(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date, number: int) -> None:
         await tx.run("sweeps.finish", sweep=sweep.name, for_date=on.isoformat(), notices=number)

@@ -140,10 +140,8 @@ class MailSender:
     async def _send_all(self, leased: Sequence[LeasedMessage]) -> None:
         """Send each e-mail or release it. Raise a failure after the other e-mails in work have ended."""
         self.handovers.hold(one.no for one in leased)
-        in_time = sorted(
-            self._refuse_late(self._discard_expired(leased)),
-            key=lambda one: (one.name not in self._first, one.due_at or one.created_at),
-        )
+        in_time = self._worth_sending(leased)
+        in_time.sort(key=lambda one: (one.name not in self._first, one.due_at or one.created_at))
         batch = _Batch(deque(self._group_by_list(in_time)), asyncio.get_running_loop().time() + _BATCH_SECONDS)
         renewing = asyncio.create_task(self.handovers.renewing())
         try:
@@ -179,26 +177,22 @@ class MailSender:
                     if await self.store.read(lambda tx: outbox.is_any_due(tx, self._first, self.clock())):
                         batch.stop()
 
-    def _discard_expired(self, leased: Sequence[LeasedMessage]) -> Sequence[LeasedMessage]:
-        """Discard e-mails whose link no longer works, even if an operator released them. Return the others."""
+    def _worth_sending(self, leased: Sequence[LeasedMessage]) -> list[LeasedMessage]:
+        """Return the e-mails that are still worth sending, and settle the others.
+
+        An operator can release an e-mail that is too late, but not one whose link no longer works.
+        """
         now, others = self.clock(), []
         for one in leased:
             if has_expired_link(one, self.policy, now):
                 why = "not sent: its link has expired"
                 self.handovers.settle(SendingOutcome(one.no, "discarded", one.attempts, now, why))
+            elif now > self._deadline(one) and not one.is_released:
+                why = "not sent: it is too late for this e-mail"
+                self.handovers.settle(SendingOutcome(one.no, "refused", one.attempts, now, why))
             else:
                 others.append(one)
         return others
-
-    def _refuse_late(self, leased: Sequence[LeasedMessage]) -> Sequence[LeasedMessage]:
-        """Refuse e-mails that are not worth sending any more, unless an operator released them. Return the others."""
-        now = self.clock()
-        late = {one.no for one in leased if now > self._deadline(one) and not one.is_released}
-        for one in leased:
-            if one.no in late:
-                why = "not sent: it is too late for this e-mail"
-                self.handovers.settle(SendingOutcome(one.no, "refused", one.attempts, now, why))
-        return [one for one in leased if one.no not in late]
 
     def _deadline(self, leased: LeasedMessage) -> datetime:
         template = self._template(leased.name)
@@ -346,13 +340,8 @@ class MailSender:
             case Unknown(why):
                 return SendingOutcome(leased.no, "unknown", leased.attempts, now, why)
             case ServerMisconfigured(why):
-                return SendingOutcome(
-                    leased.no,
-                    "due",
-                    leased.attempts,
-                    now + jittered(timedelta(minutes=1), jitter),
-                    f"misconfigured: {why}",
-                )
+                due_at = now + jittered(timedelta(minutes=1), jitter)
+                return SendingOutcome(leased.no, "due", leased.attempts, due_at, f"misconfigured: {why}")
             case Temporary(code, reply):
                 if code is None:  # the server is away: this does not count as an attempt
                     return self._later(leased, leased.attempts, reply, now, jittered(timedelta(seconds=10), jitter))

@@ -70,10 +70,8 @@ async def web_services(
             if (listening := bound(settings.entrance_listen, "entrance")) is not None:
                 entrance = Entrance(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
                 certificate = settings.entrance_certificate
-                front, failures = (
-                    entrance.app(fhir(entrance, store, _portal_page(settings), settings.programme)),
-                    Failures(store, now, settings.machine),
-                )
+                front = entrance.app(fhir(entrance, store, _portal_page(settings), settings.programme))
+                failures = Failures(store, now, settings.machine)
                 refusals = Refusals(failures)
                 front.add_middleware(refusals.watching)
                 services += [

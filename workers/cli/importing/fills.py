@@ -35,6 +35,7 @@ from workers.cli.importing.batches import BATCH_BYTES, LIMITS, NOT_WHOLE, Origin
 from workers.factory import now
 
 _BATCH_ROWS: Final = 2500
+_TOO_LONG: Final = f"The row has more than {FILL_CHARS_MAX:,} characters"
 _LIMITS: Final = replace(LIMITS, members_max=10_000)
 """An archive may have the daily files of many years."""
 _EXEMPTION_AT, _EXTRACTED_AT = COLUMNS.index(EXEMPTION), COLUMNS.index(EXTRACTED_AT)
@@ -131,11 +132,7 @@ class FillReader:
             some, size = list[_Fill](), 0
             for fill in of_form:
                 is_too_long = len(fill.text) > FILL_CHARS_MAX
-                some.append(
-                    fill._replace(reason=f"The row has more than {FILL_CHARS_MAX:,} characters")
-                    if is_too_long
-                    else fill
-                )
+                some.append(fill._replace(reason=_TOO_LONG) if is_too_long else fill)
                 size += len(to_json(fill.text))
                 if len(some) >= _BATCH_ROWS or size >= BATCH_BYTES:
                     yield self._batch(some, replace(empty, bytes_read=stream.tell()))

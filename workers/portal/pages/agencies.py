@@ -53,9 +53,8 @@ def _typed_person(number: int, line: str) -> ListedPerson:
     address = next((word for word in re.split(f"[{_SEPARATORS}]", line) if "@" in word), "")
     before, _, after = line.partition(address) if address else ("", "", "")
     names = [name for part in (before, after) if (name := part.strip(_SEPARATORS + '"'))]
-    return _person(
-        number, names[0] if len(names) == 1 else "", address
-    )  # Without a header, a third column has no meaning.
+    # Without a header, a third column has no meaning.
+    return _person(number, names[0] if len(names) == 1 else "", address)
 
 
 def _person(number: int, name: str, address: str) -> ListedPerson:

@@ -36,7 +36,7 @@ ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("GET", "/failures", "look", failures.failures_page),
     ("GET", "/failures/{cause}", "look", failures.cause_page),
     ("POST", "/failures/{cause}", "act", failures.decide),
-    ("GET", "/messages", "look", messages.messages_page),
+    ("GET", "/messages", "look", search.list_page),
     ("POST", "/messages", "look", search.submit),
     ("GET", "/messages/{seq:int}", "look", messages.message_page),
     ("POST", "/messages/{seq:int}", "act", messages.decide),

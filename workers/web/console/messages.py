@@ -76,7 +76,7 @@ async def message_page(visit: Visit, body: Shown | None = None) -> Response:
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
     fields = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=False)[1] if letter else {}
     return await visit.page(
-        "message", f"Message {seq}", seq=seq, message=row, state=state_of(row), story=story, letter=letter, fields=fields,
+        "message", f"Message {seq}", seq=seq, message=row, state=shown.state(row["state"]), story=story, letter=letter, fields=fields,
         body=body, outcomes=WORDS,
     )  # fmt: skip
 
@@ -111,11 +111,8 @@ async def _rehearse(visit: Visit, no: int) -> str:
 
 async def reveal(visit: Visit) -> Response:
     """Record who sees the content of a failed message and why. Then show it for two minutes."""
-    path, no, decision = (
-        f"/messages/{visit.request.path_params['seq']}",
-        max(visit.numbers("no"), default=0),
-        visit.decision(),
-    )
+    path = f"/messages/{visit.request.path_params['seq']}"
+    no, decision = max(visit.numbers("no"), default=0), visit.decision()
     if decision is None:
         return visit.refuse(path)
     letter = await read_dead_letter(visit.site.store, no, decision)

@@ -11,11 +11,8 @@ from workers.web.console.visit import Visit
 
 async def pause(visit: Visit) -> Response:
     """Pause or resume a queue, a relay or a sweep on all machines."""
-    part, decision, path = (
-        visit.field("part"),
-        visit.decision(),
-        "/schedule" if visit.field("part") in sweeps() else "/broker",
-    )
+    part, decision = visit.field("part"), visit.decision()
+    path = "/schedule" if part in sweeps() else "/broker"
     if decision is None:
         return visit.refuse(path)
     change = paused.resume if visit.field("do") == "resume" else paused.pause
