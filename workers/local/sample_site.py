@@ -98,16 +98,13 @@ async def add_sample_users(store: Store, programme: Programme, now: datetime, fi
         await delegates.ask(tx, _id("delegate"), _id("prescriber"), now=now)
         await delegates.decide(tx, _id("delegate"), _id("prescriber"), "approved", now=now)
 
-    file.unlink(missing_ok=True)
-    write_private(file, "".join(f"{name} {password}\n" for name, password in passwords.items()))
+    _write_logins(file, passwords)
     await store.write(unit)
 
 
 async def sample_logins(store: Store, file: Path) -> Mapping[str, str]:
     """Return the first password of each sample user by name, if this store has them."""
-    has_users = await store.read(lambda tx: accounts.get(tx, _id("admin"))) is not None
-    lines = file.read_text().splitlines() if has_users and file.is_file() else []
-    return {name: password for name, _, password in (line.partition(" ") for line in lines)}
+    return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _id("admin"))) else {}
 
 
 def open_to_any_pharmacy(policy: Policy) -> Policy:
@@ -155,6 +152,16 @@ async def _open_account(
         consent=Consent(terms_version=TERMS_VERSION, agreed_at=now),
     )  # fmt: skip
     await open_approved(tx, message, password_hash, by=_BY, now=now, set_on=today, expires_on=expires_on)
+
+
+def _write_logins(file: Path, passwords: Mapping[str, str]) -> None:
+    file.unlink(missing_ok=True)
+    write_private(file, "".join(f"{name} {password}\n" for name, password in passwords.items()))
+
+
+def _read_logins(file: Path) -> Mapping[str, str]:
+    lines = file.read_text().splitlines() if file.is_file() else []
+    return {name: password for name, _, password in (line.partition(" ") for line in lines)}
 
 
 def _id(name: str) -> str:
