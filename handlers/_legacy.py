@@ -7,7 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime
 
-from handlers.context import AnyContext
+from handlers.accounts.current_password import compare_unless_locked
+from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
+from handlers.context import AnyContext, PrepareContext
 from handlers.drugs.strengths import STRENGTHS, strengths_of
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import indicators_in, rounded_mme
@@ -24,7 +26,9 @@ from handlers.reviews.refills import with_refills
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
 from handlers.rights.staff import check_administrator
-from messages.account import AccountPasswordSet
+from handlers.rights.users import check_supervisor
+from handlers.secrets.links import Link, new_link
+from messages.account import AccountEmailChangeRequested, AccountLoginAttempted, AccountPasswordSet
 from messages.files.tables import Table
 from messages.history import Animal, Criteria
 from messages.history_report import Indicator
@@ -32,6 +36,7 @@ from messages.message import normalise_address
 from messages.values.identifiers import NDC_DIGITS
 from store._legacy import page_end
 from store.accounts import accounts
+from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 from store.registration.registrations import Registration
@@ -134,3 +139,26 @@ async def write_comparison(tx: Transaction, result: Comparison, *, now: datetime
     """Store the proposals, and what was compared."""
     for unit in writes_of(result, now=now):
         await unit(tx)
+
+
+async def supervisor_of(context: AnyContext, address: str, *, field: str = "supervisor") -> Account:
+    """Return the account of a supervisor. Refuse an address that has no account, or a role without delegates (rule 7)."""
+    return await check_supervisor(context, address, field)
+
+
+def compare_password(message: AccountLoginAttempted, context: PrepareContext) -> CheckedPassword:
+    """Compare the password with the stored hash. This takes as long if the address is unknown (rule 36).
+
+    Refuse a login at a locked address at once. That the address is locked is no secret.
+    """
+    return compare_unless_locked(message.password, context, field="password")
+
+
+def prepare_password(message: AccountPasswordSet, context: PrepareContext) -> NewPassword:
+    """Hash the new password (rules 30, 31)."""
+    return hash_new_password(message.password, context.snapshot, context)
+
+
+def make_confirmation_link(_: AccountEmailChangeRequested, context: PrepareContext) -> Link:
+    """Make the link that confirms the new address."""
+    return new_link(context.programme.vault, "/confirm-address")

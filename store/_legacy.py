@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import ParamSpec, TypeVar
 
+from messages.values.typed import plain_number
 from store.accounts import numbers
 from store.accounts.delegates import RosterEntry, _name
 from store.contract import Row, Transaction, as_text
@@ -368,3 +369,8 @@ async def page_end(tx: Transaction, *, after: int, upto: int, most: int) -> int:
 async def rekeying_records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return the rekeying_records that some messages brought or replaced."""
     return await rekeying_records_in(tx, Span.of_messages(after, upto))
+
+
+def normalise_number(number: str) -> str:
+    """Return the form of a number in which two numbers are compared, without case, spaces, dots and dashes."""
+    return plain_number(number)

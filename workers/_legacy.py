@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import ParamSpec, TypeVar
 
+from starlette.responses import Response
+
 from messages.errors import Malformed
 from messages.files.gunzip import GZIP_START, gunzip
 from store._legacy import in_background, is_bulk
+from store.contract import Row
 from workers.cli.files import naming, read
 from workers.cli.watch import _STATE
 from workers.cli.watched_folder import SETTLED_SECONDS, WatchedFolder
@@ -19,6 +22,9 @@ from workers.consuming.queue_consumer import QueueConsumer
 from workers.running.consumers import RECORDS, Consumers
 from workers.runtime.process import Watchdog
 from workers.settings import Settings
+from workers.web.console import search, shown
+from workers.web.console.shown import Shown
+from workers.web.console.visit import Visit
 from workers.web.fhir.question import Person
 
 
@@ -84,3 +90,13 @@ def read_unpacked(file: Path, *, bytes_max: int) -> bytes:
     if len(unpacked) > bytes_max:
         raise Malformed(f"{file} is larger than {bytes_max} bytes when unpacked.")
     return unpacked
+
+
+def state_of(row: Row) -> Mapping[str, Shown]:
+    """Return the state of a message as a colour with a shape and a word."""
+    return shown.state(row["state"])
+
+
+async def messages_page(visit: Visit) -> Response:
+    """List the newest messages, or those that the filters select."""
+    return await search.list_page(visit)

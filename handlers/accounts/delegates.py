@@ -18,11 +18,6 @@ from store.accounts.delegates import OpenLink
 _OPEN: Final = ("active", "suspended")
 
 
-async def supervisor_of(context: AnyContext, address: str, *, field: str = "supervisor") -> Account:
-    """Return the account of a supervisor. Refuse an address that has no account, or a role without delegates (rule 7)."""
-    return await check_supervisor(context, address, field)
-
-
 async def supervisors_of(context: AnyContext, addresses: tuple[str, ...]) -> list[Account]:
     """Return the accounts of the supervisors on a form, each once. A refusal names all wrong addresses."""
     found: dict[str, Account] = {}

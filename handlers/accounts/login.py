@@ -66,14 +66,6 @@ async def read_address(tx: Transaction, message: AccountLoginAttempted) -> Addre
     return AddressState(owner.password_hash if owner is not None else None, locked_until)
 
 
-def compare_password(message: AccountLoginAttempted, context: PrepareContext) -> CheckedPassword:
-    """Compare the password with the stored hash. This takes as long if the address is unknown (rule 36).
-
-    Refuse a login at a locked address at once. That the address is locked is no secret.
-    """
-    return compare_unless_locked(message.password, context, field="password")
-
-
 def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:
     """Compare the password, and open the code. This takes as long if the address is unknown (rule 36).
 

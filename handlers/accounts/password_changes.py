@@ -111,11 +111,6 @@ async def _store_for_applicant(context: AnyContext, applicant: Registration, pas
     return Done({"expires_on": expires_on(context.today, context.policy).isoformat()})
 
 
-def prepare_password(message: AccountPasswordSet, context: PrepareContext) -> NewPassword:
-    """Hash the new password (rules 30, 31)."""
-    return hash_new_password(message.password, context.snapshot, context)
-
-
 @dataclass(frozen=True, slots=True)
 class PasswordChange:
     """The result of checking the current password, and the new password or why it is refused."""

@@ -75,11 +75,6 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
 _LinkAndPassword = tuple[Link, CheckedPassword | None]
 
 
-def make_confirmation_link(_: AccountEmailChangeRequested, context: PrepareContext) -> Link:
-    """Make the link that confirms the new address."""
-    return new_link(context.programme.vault, "/confirm-address")
-
-
 def prepare_address_change(message: AccountEmailChangeRequested, context: PrepareContext) -> _LinkAndPassword:
     """Make the link, and compare the current password if the message has one."""
     return new_link(context.programme.vault, "/confirm-address"), compare_current(message.current_password, context)

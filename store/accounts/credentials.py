@@ -72,11 +72,6 @@ class UnregisteredHolder:
     invited_on: date | None
 
 
-def normalise_number(number: str) -> str:
-    """Return the form of a number in which two numbers are compared, without case, spaces, dots and dashes."""
-    return plain_number(number)
-
-
 async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:
     """Store what one message reports, each number once. Return how many statuses were new."""
     latest = {(one.kind, plain_number(one.number)): one for one in statuses}

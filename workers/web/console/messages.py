@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from starlette.responses import Response
 
-from store.contract import Row, Transaction
+from store.contract import Transaction
 from store.messaging import dead_letters
 from store.messaging.message_search import RECEIVED, ListedMessage
 from store.operations import message_history, unprocessed
@@ -26,16 +26,6 @@ _NOT_PROCESSED: Final = (
     "It may be in a file that waits: only its message id finds that."
 )
 REVEALED_SECONDS: Final = 120
-
-
-def state_of(row: Row) -> Mapping[str, Shown]:
-    """Return the state of a message as a colour with a shape and a word."""
-    return shown.state(row["state"])
-
-
-async def messages_page(visit: Visit) -> Response:
-    """List the newest messages, or those that the filters select."""
-    return await search.list_page(visit)
 
 
 async def find(visit: Visit) -> Response:
@@ -76,8 +66,8 @@ async def message_page(visit: Visit, body: Shown | None = None) -> Response:
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
     fields = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=False)[1] if letter else {}
     return await visit.page(
-        "message", f"Message {seq}", seq=seq, message=row, state=shown.state(row["state"]), story=story, letter=letter, fields=fields,
-        body=body, outcomes=WORDS,
+        "message", f"Message {seq}", seq=seq, message=row, state=shown.state(row["state"]), story=story, letter=letter,
+        fields=fields, body=body, outcomes=WORDS,
     )  # fmt: skip
 
 
