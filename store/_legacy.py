@@ -14,10 +14,11 @@ from typing import ParamSpec, TypeVar
 
 from messages.values.typed import plain_number
 from store.accounts import numbers
-from store.accounts.delegates import RosterEntry, _name
+from store.accounts.delegates import RosterEntry
 from store.contract import Row, Transaction, as_text
 from store.dispensing.drugs import Drug, Entry, _by_number, _values, in_force
 from store.engines.long_reads import long_reads
+from store.fields import full_name
 from store.help_desk.ticket_targets import TargetNotice, due_notices, take_notice
 from store.history.fills import searched
 from store.history.requests import Request, request_from_row
@@ -43,7 +44,7 @@ async def roster(tx: Transaction, supervisor_id: str, *, page: int = 500) -> Asy
     """Yield the delegates who may act for a supervisor (rule 23)."""
     after = {"after_id": ("account_id", "")}
     async for rows in paged(tx, "delegates.roster", page=page, after=after, supervisor_id=supervisor_id):
-        yield [RosterEntry(row["account_id"], row["email"], _name(row)) for row in rows]
+        yield [RosterEntry(row["account_id"], row["email"], full_name(row)) for row in rows]
 
 
 QUIET_SECONDS = 0.003

@@ -64,7 +64,7 @@ def _stored(value: Any) -> Value:
     return value.isoformat() if isinstance(value, date) else value
 
 
-def read(kind: type[T], row: Row, **more: object) -> T:
+def read(kind: type[T], row: Row, /, **more: object) -> T:
     """Return an object of this dataclass. Fields that are not in ``more`` are columns of the row."""
     found = {name: reader(row[name]) for name, reader in _fields_of(kind) if name not in more}  # type: ignore[arg-type]
     return kind(**found, **more)
