@@ -54,9 +54,8 @@ async def _find(tx: Transaction, message: AccountLoginAttempted) -> Account | Re
     if message.session is None:
         return account
     applicant = await applicants.by_address(tx, message.address)
-    closed = await accounts.get(
-        tx, await addresses.last_closed(tx, message.address)
-    )  # its owner is told that it is closed
+    # The owner of a closed account is told that it is closed.
+    closed = await accounts.get(tx, await addresses.last_closed(tx, message.address))
     return account or applicant or closed
 
 
@@ -67,17 +66,12 @@ async def read_address(tx: Transaction, message: AccountLoginAttempted) -> Addre
     return AddressState(owner.password_hash if owner is not None else None, locked_until)
 
 
-def compare_password(message: AccountLoginAttempted, context: PrepareContext) -> CheckedPassword:
-    """Compare the password with the stored hash. This takes as long if the address is unknown (rule 36).
+def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:
+    """Compare the password, and open the code. This takes as long if the address is unknown (rule 36).
 
     Refuse a login at a locked address at once. That the address is locked is no secret.
     """
-    return compare_unless_locked(message.password, context, field="password")
-
-
-def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:
-    """Compare the password, and open the code."""
-    return Proof(compare_password(message, context), open_code(message.code, context))
+    return Proof(compare_unless_locked(message.password, context, field="password"), open_code(message.code, context))
 
 
 async def check_repeated_login(context: AnyContext, first_result: Mapping[str, JsonValue]) -> None:
@@ -173,9 +167,8 @@ async def _admit(context: AnyContext, account: Account, code: str | None, sessio
         await use_code(context, account, factor, code)
     if session_hash is None:
         return await _accept(context, account, None)
-    return await _accept(
-        context, account, await begin(context, session_hash, "account", account.account_id, account.email)
-    )
+    session = await begin(context, session_hash, "account", account.account_id, account.email)
+    return await _accept(context, account, session)
 
 
 @handles(SessionCodeEntered, prepare=prepare_code, check_repeat=check_still_running)

@@ -13,7 +13,7 @@ from messages.registration import Applicant
 from messages.values.typed import plain_number
 from store.accounts.suspensions import Suspension
 from store.contract import Row, Transaction, Value, as_text
-from store.fields import read
+from store.fields import full_name, read
 from store.paging import Key, paged
 
 Kind = Literal["csp", "dea", "license"]
@@ -36,7 +36,7 @@ class CredentialStatus:
     def as_row(self, seq: int) -> tuple[Value, ...]:
         """Return the values in the order of the parameters of ``credentials.put``."""
         return (
-            self.kind, normalise_number(self.number), self.status, self.lapses_on.isoformat(), as_text(self.as_of),
+            self.kind, plain_number(self.number), self.status, self.lapses_on.isoformat(), as_text(self.as_of),
             self.holder_name, self.holder_email, normalise_address(self.holder_email), self.npi, seq,
         )  # fmt: skip
 
@@ -72,20 +72,15 @@ class UnregisteredHolder:
     invited_on: date | None
 
 
-def normalise_number(number: str) -> str:
-    """Return the form of a number in which two numbers are compared, without case, spaces, dots and dashes."""
-    return plain_number(number)
-
-
 async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:
     """Store what one message reports, each number once. Return how many statuses were new."""
-    latest = {(one.kind, normalise_number(one.number)): one for one in statuses}
+    latest = {(one.kind, plain_number(one.number)): one for one in statuses}
     return await tx.insert_all("credentials.put", [one.as_row(seq) for one in latest.values()])
 
 
 async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) -> None:
     """Store that an account has the credential with this number from now on."""
-    await tx.run("credentials.hold_number", account_id=account_id, credential=kind, number_key=normalise_number(number))
+    await tx.run("credentials.hold_number", account_id=account_id, credential=kind, number_key=plain_number(number))
 
 
 async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None:
@@ -94,7 +89,7 @@ async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None
         ("csp", form.csp_number), ("dea", form.dea_number), ("license", form.license_number),
     )  # fmt: skip
     for kind, number in numbers:
-        if number is not None and normalise_number(number):
+        if number is not None and plain_number(number):
             await set_number(tx, account_id, kind, number)
 
 
@@ -131,12 +126,7 @@ async def changed_by_message(tx: Transaction, seq: int, *, page: int = 500) -> A
 async def lapsing_on(tx: Transaction, day: date, *, page: int = 500) -> AsyncIterator[Sequence[CredentialHolder]]:
     """Yield the holders of credentials that end on a day."""
     async for rows in paged(tx, "credentials.lapsing_on", page=page, after=_BY_CREDENTIAL, lapses_on=day.isoformat()):
-        yield [
-            CredentialHolder(
-                r["account_id"], r["credential"], r["email"], r["role"], f"{r['first_name']} {r['last_name']}"
-            )
-            for r in rows
-        ]
+        yield [read(CredentialHolder, row, kind=row["credential"], name=full_name(row)) for row in rows]
 
 
 async def unregistered_holders(
@@ -146,12 +136,9 @@ async def unregistered_holders(
     after = {"after_number": ("number_key", "")}
     async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today.isoformat()):
         yield [
-            UnregisteredHolder(
-                row["number_key"], row["holder_name"], row["holder_email"], row["npi"],
-                date.fromisoformat(row["invited_on"]) if row["invited_on"] else None,
-            )
+            read(UnregisteredHolder, row, number=row["number_key"], name=row["holder_name"], email=row["holder_email"])
             for row in rows
-        ]  # fmt: skip
+        ]
 
 
 async def record_invitations(tx: Transaction, numbers: Sequence[str], today: date) -> None:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from store.contract import Transaction
+from store.fields import run_with
 
 _DAYS_MAX: Final = 366  # notices about earlier days are of no use
 
@@ -29,10 +30,14 @@ async def has_run(tx: Transaction, sweep: str, on: date) -> bool:
     return await tx.row("sweeps.has_run", sweep=sweep, for_date=on.isoformat()) is not None
 
 
+async def claim(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> bool:
+    """Store that a machine has run a sweep for a date. Return False if another one was first."""
+    return await run_with(tx, "sweeps.claim", sweep=sweep, for_date=on, ran_at=now, ran_by=by) > 0
+
+
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:
     """Note a step of a run, and keep other machines' steps waiting until the commit. Return the notices of all steps."""
-    row = await tx.row("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)
-    assert row is not None
+    (row,) = await tx.rows("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)
     return int(row["notices"])
 
 
