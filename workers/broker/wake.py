@@ -9,7 +9,6 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
-import aio_pika
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 from aio_pika.exceptions import AMQPError
 
@@ -19,20 +18,21 @@ from workers.broker.connection import as_broker_away
 
 _EXCHANGE = "amq.direct"  # Every virtual host has it, and no publisher's permissions reach it.
 _KEY = "pmp.wake"
-_PUBLISH_SECONDS = 5.0
+_BETWEEN_CALLS_SECONDS = 0.02  # Nobody feels this, and a stream of messages does not pay for a call with each.
 _RETRY_SECONDS = 1.0
 
 
 async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
-    """Call whenever the event is set, until cancelled. What is committed during a call shares the next one."""
+    """Call whenever the event is set, until cancelled. Commits that closely follow a call share the next one."""
     line = PublishingChannel(amqp_url, name="pmp wakes relays", confirms=False)
     try:
         while await has_new_work.wait():
             has_new_work.clear()
             try:
-                exchange = await (await line.open()).get_exchange(_EXCHANGE, ensure=False)
+                channel = await (await line.open()).get_underlay_channel()
                 with as_broker_away():
-                    await exchange.publish(aio_pika.Message(b""), _KEY, mandatory=False, timeout=_PUBLISH_SECONDS)
+                    await channel.basic_publish(b"", exchange=_EXCHANGE, routing_key=_KEY, wait=False)
+                await asyncio.sleep(_BETWEEN_CALLS_SECONDS)
             except (BrokerAway, Misconfigured, AMQPError, OSError, RuntimeError):  # the relays report an outage
                 await line.close()
                 await asyncio.sleep(_RETRY_SECONDS)
