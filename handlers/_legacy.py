@@ -34,13 +34,12 @@ from messages.history import Animal, Criteria
 from messages.history_report import Indicator
 from messages.message import normalise_address
 from messages.values.identifiers import NDC_DIGITS
-from store._legacy import page_end
+from store._legacy import page_end, whole_messages
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 from store.registration.registrations import Registration
-from store.reviews.spans import Span
 from store.reviews.treatments import RecordKey
 
 
@@ -72,7 +71,7 @@ def read_drugs(
 
 async def notice(tx: Transaction, after: int, upto: int) -> Noticed:
     """Compare the records of some messages with all earlier ones."""
-    return await notice_in(tx, Span.of_messages(after, upto))
+    return await notice_in(tx, whole_messages(after, upto))
 
 
 def in_sequence(supplies: Sequence[Supply], policy: Policy) -> list[Supply]:  # noqa: ARG001 - as in version 0.1.0
@@ -92,7 +91,7 @@ async def check_may_decide(
 async def find_moves(tx: Transaction, *, after: int, upto: int) -> Moves:
     """Return the records to move among those of the next messages, each with its patient as it is read now."""
     last = await page_end(tx, after=after, upto=upto, most=_PAGE_RECORDS)
-    return await _moves_in(tx, Span.of_messages(after, last))
+    return await _moves_in(tx, whole_messages(after, last))
 
 
 CASE = "with_case"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from messages.events import _declared_by
+from messages.message import kinds
 from messages.values.typed import _PHONE, _ZIP, PHONE_ADVICE, plain_zip, read_phone_with_remark
 
 
@@ -17,3 +19,8 @@ def read_zip(text: str) -> str:
     if not _ZIP.fullmatch(code := plain_zip(text)):
         raise ValueError("must be a ZIP code like 06103 or 06103-1234, with its leading zeros")
     return code
+
+
+def events_of(kind: str) -> frozenset[str]:
+    """Return the names of the events that the handler of a kind can send."""
+    return frozenset(_declared_by(kinds()[kind]))

@@ -92,6 +92,7 @@ MOVED = {
     "handlers.reviews.unread_records": "handlers.patients.unread_records",
     "handlers.roles": "handlers.program.roles",
     "handlers.staff": "handlers.rights.administrators",
+    "messages.events:events_of": "messages._legacy",
     "messages.formats": "messages.values.formats",
     "messages.identifiers": "messages.values.identifiers",
     "messages.typed": "messages.values.typed",

@@ -31,11 +31,6 @@ def events() -> Mapping[str, Mapping[str, str]]:
     return MappingProxyType(dict(sorted(found.items())))
 
 
-def events_of(kind: str) -> frozenset[str]:
-    """Return the names of the events that the handler of a kind can send."""
-    return frozenset(_declared_by(kinds()[kind]))
-
-
 def _declared_by(model: type[Message]) -> Mapping[str, Mapping[str, str] | None]:
     return {
         name if fields is None else f"{model.family}.{name}": fields

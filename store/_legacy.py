@@ -28,8 +28,13 @@ from store.patients.clues import records_in
 from store.patients.proposals import shared_prescriptions_in
 from store.patients.rekeying import records_in as rekeying_records_in
 from store.reviews.projection_progress import Page, page_of
-from store.reviews.spans import Span
+from store.reviews.spans import Position, Span
 from store.reviews.treatments import request_recount
+
+
+def whole_messages(after: int, upto: int) -> Span:
+    """Return the span of some whole messages."""
+    return Span(Position(after + 1), Position(upto + 1))
 
 
 async def find_by_number(tx: Transaction, number: str) -> str | None:
@@ -164,7 +169,7 @@ async def take_due_notices(tx: Transaction, now: datetime, *, page: int = 500) -
 
 async def records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return the active records that some messages brought."""
-    return await records_in(tx, Span.of_messages(after, upto))
+    return await records_in(tx, whole_messages(after, upto))
 
 
 async def between(tx: Transaction, from_at: datetime, to_at: datetime) -> Sequence[Request]:
@@ -199,7 +204,7 @@ async def pass_to(tx: Transaction, upto: int) -> None:
 
 async def shared_prescriptions(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return prescriptions of some messages that stand under two names or birth dates."""
-    return await shared_prescriptions_in(tx, Span.of_messages(after, upto))
+    return await shared_prescriptions_in(tx, whole_messages(after, upto))
 
 
 Parameters = ParamSpec("Parameters")
@@ -358,7 +363,7 @@ async def is_complete(tx: Transaction) -> bool:
 
 async def page(tx: Transaction, *, after: int, upto: int, most: int) -> Page:
     """Return what the next messages changed: about ``most`` records, but always whole messages."""
-    return await page_of(tx, Span.of_messages(after, await page_end(tx, after=after, upto=upto, most=most)))
+    return await page_of(tx, whole_messages(after, await page_end(tx, after=after, upto=upto, most=most)))
 
 
 async def page_end(tx: Transaction, *, after: int, upto: int, most: int) -> int:
@@ -369,7 +374,7 @@ async def page_end(tx: Transaction, *, after: int, upto: int, most: int) -> int:
 
 async def rekeying_records(tx: Transaction, *, after: int, upto: int) -> Sequence[Row]:
     """Return the rekeying_records that some messages brought or replaced."""
-    return await rekeying_records_in(tx, Span.of_messages(after, upto))
+    return await rekeying_records_in(tx, whole_messages(after, upto))
 
 
 def normalise_number(number: str) -> str:

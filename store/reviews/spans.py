@@ -24,11 +24,6 @@ class Span(NamedTuple):
     start: Position
     end: Position
 
-    @classmethod
-    def of_messages(cls, after: int, upto: int) -> Span:
-        """Return the span of some whole messages."""
-        return cls(Position(after + 1), Position(upto + 1))
-
     @property
     def upto(self) -> int:
         """Return the last message that is complete at the end."""

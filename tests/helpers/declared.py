@@ -14,8 +14,9 @@ from handlers import registry
 from handlers.context import Context
 from handlers.history import sealing
 from handlers.outcomes import Done, Refuse
+from messages._legacy import events_of
 from messages.errors import Permanent
-from messages.events import OF_SWEEPS, events, events_of
+from messages.events import OF_SWEEPS, events
 from messages.message import declared, kinds
 from messages.problems import problems
 from workers.web.specifications import payload_of, result_type, sealed_content

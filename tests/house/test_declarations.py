@@ -14,7 +14,8 @@ from handlers.history.sealing import make_key, seal
 from handlers.outcomes import Defer, Done, Refuse
 from handlers.registry import handlers
 from messages import errors
-from messages.events import OF_SWEEPS, events, events_of
+from messages._legacy import events_of
+from messages.events import OF_SWEEPS, events
 from messages.message import codes, declared, kinds, publishes
 from messages.problems import OF_ANY_KIND, problems, refusals_of
 from messages.ticket import TicketClosed, TicketOpened
