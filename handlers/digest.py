@@ -180,3 +180,8 @@ def _rows(rows: Sequence[Entry | str], number: int, left_out: int) -> Rows:
 
 def _entry(row: Entry | str) -> Entry:
     return Entry(**fields_of_row(row)) if isinstance(row, str) else row
+
+
+def times(number: int) -> str:
+    """Return how often something happened, as rows say it."""
+    return "once" if number == 1 else f"{number} times"

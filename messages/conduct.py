@@ -5,7 +5,7 @@ Texts that people write are stored and shown in the portal. They are never sent 
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from messages.message import Email, Line, Message, OrBlank, Prose, Reference, ShortLine, codes, publishes
 from messages.results import NewConductCase
@@ -13,6 +13,11 @@ from messages.rights import allow
 
 What = Literal["unauthorised_use", "suspected_misuse", "policy_violation"]
 Finding = Literal["substantiated", "unsubstantiated", "unfounded"]
+WHAT_NAMES: Final[dict[str, str]] = {
+    "unauthorised_use": "Unauthorized use",
+    "suspected_misuse": "Suspected misuse",
+    "policy_violation": "Policy violation",
+}
 
 
 class FromAdministrator(Message):

@@ -274,8 +274,7 @@ class _ListReader:
         tally.total += 1
         if not pharmacy.is_valid or any(fault.severity == "error" for fault in faults):
             tally.with_errors += 1
-            wrong = (*faults, *pharmacy.faults)
-            self.errors.append(open_error(content, wrong))
+            self.errors.append(open_error(content, (*faults, *pharmacy.faults)))
             return
         tally.with_warnings += bool(faults)
         if faults:

@@ -5,12 +5,12 @@ Both tables are read once for a batch. Late, exempt and not reportable records a
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 from functools import cache
 
-from handlers.context import Programme
+from handlers.context import AnyContext, Programme
 from handlers.dispensing.deadlines import KIND_OF_TYPE, due_on
 from handlers.dispensing.exemptions import FACILITY_OF_TYPE, exemption_of, is_reportable
 from handlers.dispensing.parsing import Detail
@@ -19,6 +19,7 @@ from handlers.program.policy import Policy
 from messages.asap.faults import Finding
 from messages.asap.fields import NO_FINDINGS
 from messages.asap.severities import CheckRules
+from messages.asap.values import Pharmacy
 from store.contract import Transaction
 from store.dispensing import dispensers, drugs
 from store.dispensing.dispensations import Content
@@ -79,8 +80,8 @@ class RegisterChecks:
 
     def __init__(
         self,
-        register: dict[str, Dispenser] | None,
-        table: dict[str, Drug] | None,
+        register: Mapping[str, Dispenser] | None,
+        table: Mapping[str, Drug] | None,
         today: date,
         policy: Policy,
         contact: str = "",
@@ -204,13 +205,22 @@ async def load_register_checks(
     policy = programme.policy
     register = await dispensers.by_number(tx, numbers)
     table = await drugs.by_ndc(tx, {product for product in products if _is_ndc(product, policy)})
-    return RegisterChecks(
-        None if register is None else dict(register),
-        None if table is None else dict(table),
-        today,
-        policy,
-        programme.contact,
-    )
+    return RegisterChecks(register, table, today, policy, programme.contact)
+
+
+async def checks_and_sources(
+    context: AnyContext, pharmacies: Sequence[Pharmacy], products: Collection[str]
+) -> tuple[RegisterChecks, list[Source]]:
+    """Return the checks for the records of a message, and each of its pharmacies as the register knows it."""
+    numbers = {number for one in pharmacies for number in (one.dea, one.npi, one.ncpdp) if number}
+    today, sender = context.received_on, context.envelope.sender
+    checks = await load_register_checks(context.tx, numbers, products, today=today, programme=context.programme)
+    return checks, [checks.source((one.dea, one.npi, one.ncpdp), _dispenser_type(one), sender) for one in pharmacies]
+
+
+def _dispenser_type(pharmacy: Pharmacy) -> str:
+    """Return PHA14, which only ASAP 5.0 has."""
+    return pharmacy.fields[14] if len(pharmacy.fields) > 14 else ""
 
 
 def _is_ndc(product: str, policy: Policy) -> bool:

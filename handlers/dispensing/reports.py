@@ -160,12 +160,9 @@ def _report_on(report: FileReport, own: Sequence[int], *, zero_reports: int) -> 
 
 
 def _file(context: HandlerContext[Any, Any], file_name: str, transaction: str | None) -> dict[str, JsonValue]:
-    file: dict[str, JsonValue] = {"received_at_text": moment_text(context.received_at, context.policy)}
-    if file_name:
-        file["file_name"] = file_name
-    if transaction:
-        file["transaction"] = transaction
-    return file
+    received = moment_text(context.received_at, context.policy)
+    facts = {"received_at_text": received, "file_name": file_name, "transaction": transaction}
+    return {name: value for name, value in facts.items() if value}
 
 
 def _confirmed(read: ReadSubmission, after: CheckedSubmission, own: Sequence[int]) -> list[JsonValue]:

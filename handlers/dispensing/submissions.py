@@ -21,6 +21,7 @@ from handlers.dispensing.register_checks import (
     UNKNOWN_VOIDED,
     ZERO_REPORT_STAYS,
     Source,
+    checks_and_sources,
     load_register_checks,
     stores_unknown,
     unknown_revised,
@@ -31,7 +32,6 @@ from handlers.registry import handles
 from messages.asap.faults import Finding, Ledger
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
-from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from store.contract import as_moment
 from store.dispensing import dispensations, dispensers, registrants, submissions, unread_persons
@@ -65,7 +65,8 @@ async def store_submission(
     form = read.report.form
     if form == "void" and (settled := await _report_on_finished_void(context, read, contact)) is not None:
         return done_or_refused(settled)
-    sources, after = await _check(context, read)
+    register_checks, sources = await checks_and_sources(context, read.pharmacies, _products(read))
+    after = CheckedSubmission(read, register_checks, sources)
     if context.policy.unknown_dispenser_holds:
         for one, source in zip(read.pharmacies, sources, strict=True):
             if source.is_unknown:
@@ -119,27 +120,10 @@ def _under_used_number(read: ReadSubmission) -> ReadSubmission:
     return replace(read, report=report, pharmacies=(), zero_reports=(), runs=(), errors=(), patients=())
 
 
-async def _check(context: AnyContext, read: ReadSubmission) -> tuple[Sequence[Source], CheckedSubmission]:
-    numbers = {number for one in read.pharmacies for number in (one.dea, one.npi, one.ncpdp) if number}
-    register_checks = await load_register_checks(
-        context.tx, numbers, _products(read), today=context.received_on, programme=context.programme
-    )
-    sources = [
-        register_checks.source((one.dea, one.npi, one.ncpdp), _dispenser_type(one), context.envelope.sender)
-        for one in read.pharmacies
-    ]
-    return sources, CheckedSubmission(read, register_checks, sources)
-
-
 def _products(read: ReadSubmission) -> set[str]:
     return {
         product for run in read.runs if run.status != "void" for content in run.contents for product in content.products
     }
-
-
-def _dispenser_type(pharmacy: Pharmacy) -> str:
-    """Return PHA14, which only ASAP 5.0 has."""
-    return pharmacy.fields[14] if len(pharmacy.fields) > 14 else ""
 
 
 async def _store_runs(
@@ -170,14 +154,9 @@ async def _report_on_finished_void(
 ) -> dict[str, JsonValue] | None:
     """Return the report on an earlier void of the transaction, if that void withdrew all of it (rule 48)."""
     kept = await submissions.last_void_report(context.tx, context.envelope.sender, read.control_number, contact)
-    report: dict[str, Any] | None = None if kept is None else json.loads(kept)
-    if (
-        report is None
-        or report.get("voids_not_found", 1)
-        or any(fault["severity"] == "error" for fault in report["faults"])
-    ):
-        return None
-    return report
+    report: dict[str, Any] = {} if kept is None else json.loads(kept)
+    is_unfinished = report.get("voids_not_found", 1) or any(fault["severity"] == "error" for fault in report["faults"])
+    return None if is_unfinished else report
 
 
 async def _void_transaction(

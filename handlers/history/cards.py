@@ -49,8 +49,7 @@ async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonVal
 @handles(CardChecked, private_answer=validity)
 async def checked(context: HandlerContext[CardChecked]) -> Done:
     """Check that the answer can be sent. The answer is made after the commit."""
-    message = context.message
-    public_key(message.answer_key)
+    public_key(context.message.answer_key)
     check_can_answer(context)
     return DONE
 

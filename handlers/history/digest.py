@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of, times
 from handlers.history.treating import Treating, has_many_looks, untreated_patients
 from handlers.patients.names import name_words
 from messages.history import Criteria
@@ -78,7 +78,7 @@ async def unusual_use(context: DigestContext) -> Rows:
     for user, number in await untreated_patients(context, treating) if active else ():
         if user in active:
             patterns[user, "no treatment"] = number
-    rows = [Entry(f"{pattern}, {_times(number)}", user) for (user, pattern), number in sorted(patterns.items())]
+    rows = [Entry(f"{pattern}, {times(number)}", user) for (user, pattern), number in sorted(patterns.items())]
     return first_rows(rows)
 
 
@@ -101,7 +101,3 @@ def _misses(found: Sequence[Request]) -> Iterator[tuple[str, datetime]]:
     for one in found:
         if one.state in ("choose", "no-data"):
             yield one.requester_id, one.asked_at.replace(minute=0, second=0, microsecond=0)
-
-
-def _times(number: int) -> str:
-    return "once" if number == 1 else f"{number} times"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, timedelta
 from functools import lru_cache
-from itertools import groupby
 
 from handlers.dispensing.deadlines import owed_after
 from handlers.history.supplies import Dispensed
@@ -88,12 +87,10 @@ def reported_patient(
 
 def prescribers_of(found: Sequence[Dispensed]) -> dict[str, Prescriber]:
     """Return the prescribers by their number. Each particular comes from the newest record that has it."""
-    by_number = sorted(
-        found, key=lambda one: one.record.prescriber
-    )  # stays in the order of the report for each prescriber
-    groups = {number: list(group) for number, group in groupby(by_number, key=lambda one: one.record.prescriber)}
-    in_order = dict.fromkeys(one.record.prescriber for one in found)
-    return {number: _prescriber(place, groups[number]) for place, number in enumerate(in_order, start=1)}
+    groups: dict[str, list[Dispensed]] = {}
+    for one in found:
+        groups.setdefault(one.record.prescriber, []).append(one)
+    return {number: _prescriber(place, group) for place, (number, group) in enumerate(groups.items(), start=1)}
 
 
 def _prescriber(no: int, found: Sequence[Dispensed]) -> Prescriber:

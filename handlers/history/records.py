@@ -35,7 +35,7 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     """Return a page of the user's own requests, those of delegates, or all for administrators (rule 114)."""
     message = context.message
     public_key(message.answer_key)
-    role = await _role_of(context, message.requester)
+    role = await _role_of(context)
     if message.only is not None:
         return await _one_request(context, message.only, role)
     following = None
@@ -84,7 +84,7 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     """Return an answer again, exactly as it was, and store the reason (rule 112)."""
     message = context.message
     public_key(message.answer_key)
-    role = await _role_of(context, message.requester)
+    role = await _role_of(context)
     request = await requests.get(context.tx, message.request_id)
     if request is None or (message.requester not in (request.requester_id, request.on_behalf_of) and not role.is_admin):
         raise Refuse("request_unknown", "This user may not open a request of this id.", field="request_id")
@@ -94,10 +94,8 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     return outcome
 
 
-async def _role_of(
-    context: HandlerContext[HistoryRequestsListed] | HandlerContext[HistoryReportReopened], account_id: str
-) -> Role:
-    account = await active_account(context, account_id, field="requester")
+async def _role_of(context: AnyContext) -> Role:
+    account = await active_account(context, context.message.requester, field="requester")
     return context.programme.roles.named(account.role)
 
 

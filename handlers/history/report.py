@@ -187,10 +187,8 @@ async def _report_of(
     is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
     identities = identities_of(sorted(found, key=lambda one: one.record.filled_on, reverse=True))
     today = policy.local_date(now)
-    prescribers, pharmacies = (
-        prescribers_of(found),
-        await with_duties(tx, await pharmacies_of(tx, found), policy, today),
-    )
+    prescribers = prescribers_of(found)
+    pharmacies = await with_duties(tx, await pharmacies_of(tx, found), policy, today)
     fills = tuple(
         fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
         for no, one in enumerate(found, start=1)

@@ -149,12 +149,9 @@ async def _count_again(context: HandlerContext[Any], key: str) -> None:
 async def _check_not_merged(context: HandlerContext[Any], message: PatientToldApart | PatientRejoined) -> None:
     """Refuse a key with merged keys. They must be split off first."""
     await patients.lock_decisions(context.tx)
-    merged_with = await patients.merged_keys(context.tx, message.patient_id)
-    if not merged_with:
-        return
-    raise Refuse(
-        "merged", f"Undo its merges first. These keys were merged with it: {' '.join(merged_with)}.", field="patient_id"
-    )
+    if merged_with := await patients.merged_keys(context.tx, message.patient_id):
+        text = f"Undo its merges first. These keys were merged with it: {' '.join(merged_with)}."
+        raise Refuse("merged", text, field="patient_id")
 
 
 async def _check_persons(context: HandlerContext[PatientMerged], ids: Set[str]) -> None:

@@ -139,9 +139,8 @@ async def _streets(tx: Transaction, keys: Iterable[str]) -> Mapping[Form, set[st
     rows = await fills.of_keys(tx, sorted(keys), from_on=date.min, to_on=date.max, most=_FILLS_MAX)
     streets: dict[Form, set[str]] = defaultdict(set)
     for row in rows:
-        streets[_form(identity_in(row))] |= {
-            street for street in [street_of(read_original(row["original"])("PAT12"))] if street
-        }
+        if street := street_of(read_original(row["original"])("PAT12")):
+            streets[_form(identity_in(row))].add(street)
     return streets
 
 

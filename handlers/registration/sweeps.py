@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from dataclasses import replace
-from datetime import date, datetime, time, timedelta
+from datetime import datetime, time, timedelta
 from functools import partial
 
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.registration.states import PENDING, STEPS, state_of, wanted_of_applicant
+from handlers.registration.states import PENDING, STEPS, expires_on, state_of, wanted_of_applicant
 from handlers.registration.transitions import facts_of
 from handlers.sweeps import change, daily
 from store.accounts import credentials, delegates
@@ -63,8 +63,7 @@ async def _remind_or_expire(context: Context, registration_id: str) -> None:
         why = f"This did not reach us within {policy.registration_expiry_days} days: {'; '.join(wanted)}."
         await _expire(context, registration, why)
     elif reached := [after for after in policy.registration_reminder_days if after <= days]:
-        expires_on = since + timedelta(days=policy.registration_expiry_days)
-        _remind(context, registration, wanted, expires_on, number=max(reached))
+        _remind(context, registration, wanted, number=max(reached))
 
 
 async def _expire(context: Context, registration: Registration, why: str) -> None:
@@ -77,7 +76,7 @@ async def _expire(context: Context, registration: Registration, why: str) -> Non
     context.publish("registration.expired", {"registration_id": registration_id})
 
 
-def _remind(context: Context, registration: Registration, wanted: list[str], expires_on: date, *, number: int) -> None:
+def _remind(context: Context, registration: Registration, wanted: list[str], *, number: int) -> None:
     missing: list[JsonValue] = [*wanted]
     context.notify(
         "registration.reminder",
@@ -86,7 +85,7 @@ def _remind(context: Context, registration: Registration, wanted: list[str], exp
             "name": registration.verified_name,
             "reference": registration.registration_id,
             "missing": missing,
-            "expires_on": expires_on.isoformat(),
+            "expires_on": expires_on(registration.state_since, context.policy).isoformat(),
         },
         occasion=f"{registration.registration_id}:{registration.state_since.isoformat()}:{number}",
         is_per_address=False,

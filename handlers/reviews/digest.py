@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
+from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of, times
 from store.patients import alerts
 from store.reviews import reviews, treatments
 
@@ -27,7 +27,7 @@ async def queries_refused(context: DigestContext) -> Rows:
     from_at, to_at = context.since_last
     return await rows_of(
         reviews.refusals(context.tx, from_at=from_at, to_at=to_at),
-        lambda refused: Entry(f"{refused.code.replace('_', ' ')}, {_times(refused.queries)}", refused.requester_id),
+        lambda refused: Entry(f"{refused.code.replace('_', ' ')}, {times(refused.queries)}", refused.requester_id),
     )
 
 
@@ -36,8 +36,4 @@ async def reviews_missed(context: DigestContext) -> Rows:
     """Return the prescribers who wrote without a review in time in the last 30 days, and how often (rule 51)."""
     from_on = context.today - timedelta(days=_MISSED_DAYS)
     missed = await treatments.missed_counts(context.tx, from_on=from_on, to_on=context.today)
-    return first_rows([Entry(_times(number), prescriber) for prescriber, number in missed.items()])
-
-
-def _times(number: int) -> str:
-    return "once" if number == 1 else f"{number} times"
+    return first_rows([Entry(times(number), prescriber) for prescriber, number in missed.items()])

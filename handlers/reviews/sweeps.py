@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from datetime import date, timedelta
 
 from handlers.context import Context
-from handlers.reviews.treatments import reminded_on
+from handlers.reviews.treatments import DAY, reminded_on
 from handlers.sweeps import daily
 from store.operations import sweep_runs
 from store.patients import alerts
@@ -55,9 +55,6 @@ def _send_alert_digest(context: Context, prescriber: Prescriber, noticed_on: dat
     )
 
 
-_DAY = timedelta(days=1)
-
-
 @daily("06:00", catches_up=True)
 async def review_due(context: Context) -> AsyncIterator[None]:
     """Remind prescribers of due and overdue reviews, in one e-mail a day (rule 55).
@@ -69,7 +66,7 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     counts = await treatments.due(
         tx,
         today=today,
-        to_on=today + _DAY * max(policy.review_reminder_days, default=0),
+        to_on=today + DAY * max(policy.review_reminder_days, default=0),
         reminded_on=sorted({due_on for day in days for due_on in reminded_on(day, policy)}),
     )
     if not counts:

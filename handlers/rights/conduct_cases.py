@@ -3,20 +3,13 @@
 from __future__ import annotations
 
 from hashlib import sha256
-from typing import Final
 
 from handlers.context import Context
 from handlers.program.dates import moment_text
 from handlers.rights.administrators import administrators_to_tell
-from messages.conduct import What
+from messages.conduct import WHAT_NAMES, What
 from store.help_desk import conduct
 from store.help_desk.conduct import Case, Report
-
-_NAMES: Final[dict[What, str]] = {
-    "unauthorised_use": "Unauthorized use",
-    "suspected_misuse": "Suspected misuse",
-    "policy_violation": "Policy violation",
-}
 
 
 async def raise_case(
@@ -43,7 +36,7 @@ async def announce_case(context: Context, case: Case) -> None:
     facts = {
         "reference": case.reference,
         "reported_at_text": moment_text(case.reported_at, context.policy),
-        "kind": _NAMES[case.what],
+        "kind": WHAT_NAMES[case.what],
     }
     for administrator in await administrators_to_tell(context):
         context.notify("conduct.reported", administrator, facts, occasion=case.reference)

@@ -15,7 +15,7 @@ from typing import Final
 
 from handlers.context import HandlerContext, PrepareContext
 from handlers.dispensing.parsing import Run, patients_in, runs_in
-from handlers.dispensing.register_checks import EXEMPT, LATE, RegisterChecks, Source, load_register_checks
+from handlers.dispensing.register_checks import EXEMPT, LATE, RegisterChecks, Source, checks_and_sources
 from handlers.outcomes import Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handles
@@ -171,18 +171,8 @@ async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ReadFills]
 
 async def _store(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
     read = context.prepared
-    numbers = [(one.dea, one.npi, one.ncpdp) for one in read.pharmacies]
-    checks = await load_register_checks(
-        context.tx,
-        {number for some in numbers for number in some if number},
-        {product for run in read.runs for content in run.contents for product in content.products},
-        today=context.received_on,
-        programme=context.programme,
-    )
-    sources = [
-        checks.source(some, one.fields[14] if len(one.fields) > 14 else "", context.envelope.sender)
-        for some, one in zip(numbers, read.pharmacies, strict=True)
-    ]
+    products = {product for run in read.runs for content in run.contents for product in content.products}
+    checks, sources = await checks_and_sources(context, read.pharmacies, products)
     exemptions = context.message.exemptions
     contents = [one for run in read.runs for one in _marked(run, checks, sources[run.pharmacy], exemptions)]
     stored = await dispensations.store_imported(context.tx, contents, now=context.now, seq=context.seq)

@@ -183,17 +183,14 @@ class Blocks:
             return
         fields = self._reader.segments[name].read_plain(text)
         if name == "PHA":
-            self._read_pharmacy(fields, line)
+            findings = self._reader.checks.pharmacy(fields)
+            self.pharmacies.append(read_pharmacy(fields, findings, len(self.pharmacies), line, self._ledger))
+            self.tallies.append(Tally())
             return
         if name == "IS":
             self._zero_reader.under(fields[3], line)
         for finding in self._reader.checks.segment(name, fields):
             self._ledger.note(finding, line, of="header")
-
-    def _read_pharmacy(self, pha: Sequence[str], line: int) -> None:
-        findings = self._reader.checks.pharmacy(pha)
-        self.pharmacies.append(read_pharmacy(pha, findings, len(self.pharmacies), line, self._ledger))
-        self.tallies.append(Tally())
 
     def _end_block(self) -> None:
         """Read the zero reports of a pharmacy. Only now we know whether it has records too."""

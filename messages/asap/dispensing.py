@@ -37,15 +37,12 @@ class DispensingChecks:
     def dispensation(self, dsp: Sequence[str], ingredients: int) -> tuple[Finding, ...]:
         """Return the findings in DSP, and in DSP compared with the number of ingredients."""
         findings = list(self._fields.segment("DSP", dsp))
-        for check in (
-            self._identity,
-            self._order_of_dates,
-            self._counts,
-            self._partial_fill,
-            self._product,
-            self._pairs,
-        ):
-            check(dsp, findings)
+        self._identity(dsp, findings)
+        self._order_of_dates(dsp, findings)
+        self._counts(dsp, findings)
+        self._partial_fill(dsp, findings)
+        self._product(dsp, findings)
+        self._pairs(dsp, findings)
         self._ingredients(dsp, ingredients, findings)
         if dsp[14] and not self._fields.npi[dsp[14].strip()]:
             findings.append(Finding("R19.pharmacist", "DSP14", described(dsp[14])))

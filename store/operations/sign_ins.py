@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import Final
 
+from messages.session import session_hash
 from store.contract import Transaction, as_text
 
 VALID: Final = timedelta(minutes=10)
@@ -17,7 +17,7 @@ async def add(tx: Transaction, secret: str, operator: str, rights: Iterable[str]
     await tx.run("sign_ins.forget", now=as_text(now))
     await tx.run(
         "sign_ins.add",
-        hash=_hash(secret),
+        hash=session_hash(secret),
         operator=operator,
         rights=" ".join(sorted(rights)),
         expires_at=as_text(now + VALID),
@@ -26,9 +26,5 @@ async def add(tx: Transaction, secret: str, operator: str, rights: Iterable[str]
 
 async def take(tx: Transaction, secret: str, now: datetime) -> tuple[str, frozenset[str]] | None:
     """Use a link. Return the operator and the rights, or None if the link is unknown, old or used."""
-    rows = await tx.rows("sign_ins.take", hash=_hash(secret), now=as_text(now))
+    rows = await tx.rows("sign_ins.take", hash=session_hash(secret), now=as_text(now))
     return (rows[0]["operator"], frozenset(rows[0]["rights"].split())) if rows else None
-
-
-def _hash(secret: str) -> str:
-    return hashlib.sha256(secret.encode()).hexdigest()

@@ -6,7 +6,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
+from messages.conduct import WHAT_NAMES, ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from messages.list import ConductCase
 from messages.results import NewConductCase
 from workers.portal.fields import Checkbox, Choice, Group, Text
@@ -15,11 +15,6 @@ from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
 from workers.portal.visit import Visit, result_of
 
-_KINDS: Final = {
-    "unauthorised_use": "Unauthorized use",
-    "suspected_misuse": "Suspected misuse",
-    "policy_violation": "Policy violation",
-}
 _KIND_HINTS: Final = {
     "unauthorised_use": "Someone used an account that is not theirs, or security was breached.",
     "suspected_misuse": "Someone looked up or shared a patient's records without a proper reason.",
@@ -69,7 +64,7 @@ async def report_misuse(visit: Visit) -> Response:
     """Take a report. It names its reporter only if they fill that in, even while they are signed in."""
     form = Form(
         visit,
-        Choice("what", "What do you want to report?", options=_KINDS, hints=_KIND_HINTS),
+        Choice("what", "What do you want to report?", options=WHAT_NAMES, hints=_KIND_HINTS),
         Text("text", "What happened?", rows=6, hint="Say who, what and when. Do not include a password."),
         Text(
             "account_email", "E-mail address of the person involved", type="email", is_optional=True,
@@ -104,7 +99,7 @@ async def reports(visit: Visit) -> Response:
     """List the cases without an outcome, or the closed ones."""
     is_closed = visit.request.query_params.get("state") == "closed"
     cases = await visit.read_list("conduct_cases", state="closed" if is_closed else None)
-    return visit.render("help_desk/cases.html", "Reports of misuse", cases=cases, is_closed=is_closed, kinds=_KINDS)
+    return visit.render("help_desk/cases.html", "Reports of misuse", cases=cases, is_closed=is_closed, kinds=WHAT_NAMES)
 
 
 @page("/admin/conduct/{reference}", "administer")
@@ -115,6 +110,6 @@ async def work_on_case(visit: Visit) -> Response:
     if notice := await steps.send(case_id=case.case_id):
         return visit.redirect(f"/admin/conduct/{case.reference}", notice)
     return visit.render(
-        "help_desk/case.html", f"Report {case.reference}", case=case, steps=steps, kinds=_KINDS,
+        "help_desk/case.html", f"Report {case.reference}", case=case, steps=steps, kinds=WHAT_NAMES,
         back=("Reports of misuse", "/admin/conduct"),
     )  # fmt: skip
