@@ -9,7 +9,6 @@ import os
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from pathlib import Path
-from types import TracebackType
 from typing import Self
 
 from messages.files.syncing import write_whole
@@ -29,9 +28,7 @@ class FolderTransport:
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         return None
 
     async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:

@@ -9,7 +9,6 @@ import ssl
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from types import TracebackType
 from typing import Literal, Self, cast
 
 from aiosmtplib import (
@@ -128,9 +127,7 @@ class SmtpTransport:
             self._tokens = Tokens(self._settings.oauth, self._context, self._settings.connect_seconds)
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         idle, self._idle = self._idle, []
         for connection in idle:
             connection.quit()

@@ -53,9 +53,9 @@ class Turns:
             StoreAway: no turn could be leased, or the queue was halted during an outage.
         """
         was_busy, self._was_busy = self._was_busy, False
-        if self.halted.is_set() or not (was_busy or await self._has_turn(_is_any)):
+        if self.halted.is_set() or not (was_busy or await self._has_turn()):
             return 0
-        if (turn := await self._lease(_is_any)) is None:
+        if (turn := await self._lease()) is None:
             return 0
         # Nothing runs beside a message that may have ended the last process.
         self._may_be_passed = turn.unpacked_bytes > TURN_BYTES and turn.attempts == 1
@@ -70,26 +70,26 @@ class Turns:
 
     async def pass_once(self) -> int:
         """Process a small turn while ``run_once`` works on a large one. Return the number of its messages."""
-        if not self._may_be_passed or not await self._has_turn(_is_small):
+        if not self._may_be_passed or not await self._has_turn(only_small=True):
             return 0
-        if (turn := await self._lease(_is_small)) is None:
+        if (turn := await self._lease(only_small=True)) is None:
             return 0
         await self._hold_and_process(turn)
         return len(turn.messages)
 
-    async def _has_turn(self, fits: Callable[[Head], bool]) -> bool:
+    async def _has_turn(self, *, only_small: bool = False) -> bool:
         """Look without the write lock, because mostly nothing waits."""
-        return bool(await self.quarantine.processor.store.read(partial(self._free_senders, fits=fits)))
+        return bool(await self.quarantine.processor.store.read(partial(self._free_senders, only_small=only_small)))
 
-    async def _free_senders(self, tx: Transaction, fits: Callable[[Head], bool]) -> list[str]:
-        now = self.quarantine.processor.clock()
-        return [one.sender for one in await backlog.heads(tx, self.queue) if one.is_free(now) and fits(one)]
+    async def _free_senders(self, tx: Transaction, *, only_small: bool) -> list[str]:
+        now, heads = self.quarantine.processor.clock(), await backlog.heads(tx, self.queue)
+        return [one.sender for one in heads if one.is_free(now) and (not only_small or _is_small(one))]
 
-    async def _lease(self, fits: Callable[[Head], bool]) -> Turn | None:
+    async def _lease(self, *, only_small: bool = False) -> Turn | None:
         processor = self.quarantine.processor
 
         async def unit(tx: Transaction) -> Turn | None:
-            for sender in await self._free_senders(tx, fits):
+            for sender in await self._free_senders(tx, only_small=only_small):
                 turn = await backlog.lease(
                     tx,
                     self.queue,
@@ -140,10 +140,6 @@ class Turns:
 
     def _log_outage(self, state: RetryCallState) -> None:
         log.warning("store_away", queue=self.queue, reason=str(state.outcome and state.outcome.exception()))
-
-
-def _is_any(_: Head) -> bool:
-    return True
 
 
 def _is_small(head: Head) -> bool:

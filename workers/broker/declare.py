@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from typing import Literal
 
@@ -97,17 +97,11 @@ async def _declare_queues(channel: AbstractChannel, plan: Plan) -> None:
 
 
 @asynccontextmanager
-async def _channel(url_or_connection: str | AbstractConnection) -> AsyncIterator[AbstractChannel]:
+async def _channel(broker: str | AbstractConnection) -> AsyncIterator[AbstractChannel]:
     """Open a channel. A given connection stays open afterwards."""
-    if isinstance(url_or_connection, str):
-        async with (
-            connected(url_or_connection, CONNECT_SECONDS) as connection,
-            connection.channel() as channel,
-        ):
-            yield channel
-    else:
-        async with url_or_connection.channel() as channel:
-            yield channel
+    opening = connected(broker, CONNECT_SECONDS) if isinstance(broker, str) else nullcontext(broker)
+    async with opening as connection, connection.channel() as channel:
+        yield channel
 
 
 def _differences(plan: Plan, broker: BrokerState, *, has_journal: bool) -> tuple[Change, ...]:

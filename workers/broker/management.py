@@ -12,6 +12,7 @@ import http.client
 import json
 import ssl
 from collections.abc import Mapping
+from contextlib import closing
 from dataclasses import dataclass, field
 from typing import TypeVar
 from urllib.parse import quote, unquote, urlsplit
@@ -202,7 +203,7 @@ class Management:
             "Authorization": "Basic " + base64.b64encode(login.encode()).decode(),
             "Content-Type": "application/json",
         }
-        try:
+        with closing(connection):
             connection.request(
                 method,
                 f"{to.path.rstrip('/')}/api/{path}",
@@ -211,8 +212,6 @@ class Management:
             )
             response = connection.getresponse()
             return response.status, response.read(ANSWER_BYTES_MAX)
-        finally:
-            connection.close()
 
 
 def _connection(scheme: str, host: str, port: int | None, timeout_seconds: float) -> http.client.HTTPConnection:

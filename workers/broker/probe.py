@@ -69,15 +69,11 @@ async def find_unreadable(connection: AbstractConnection, plan: Plan, seconds: f
 
 async def _refusal(connection: AbstractConnection, seconds: float, question: Question) -> ChannelClosed | None:
     """Return how the broker refuses a question. Each question needs its own channel, because a refusal closes it."""
-    channel = connection.channel()
-    async with asyncio.timeout(seconds):
-        await channel.initialize()
+    async with asyncio.timeout(seconds), connection.channel() as channel:
         try:
             await question(channel)
         except ChannelClosed as refusal:
             return refusal
-        finally:
-            await channel.close()
     return None
 
 
@@ -87,14 +83,9 @@ async def _ignore(message: AbstractIncomingMessage) -> None:
 
 async def send_canary(connection: AbstractConnection, exchange: str, size: int, seconds: float) -> Finding:
     """Send a test message through an exchange into a queue of its own, which no worker reads. Tell whether it arrived."""
-    channel = connection.channel(on_return_raises=True)
     try:
-        async with asyncio.timeout(seconds):
-            await channel.initialize()
-            try:
-                await _send_and_receive(channel, exchange, size)
-            finally:
-                await channel.close()
+        async with asyncio.timeout(seconds), connection.channel(on_return_raises=True) as channel:
+            await _send_and_receive(channel, exchange, size)
     except (TimeoutError, DeliveryError, ChannelClosed) as error:
         check = next((check for kind, check in _CANARY_ERRORS if isinstance(error, kind)), "canary.refused")
         return finding(check, exchange, size=size, seconds=seconds, error=error)

@@ -127,7 +127,10 @@ class Processor:
             for envelope in attempt.envelopes:
                 await self.process(replace(attempt, envelopes=[envelope]))
         else:
-            _log_failure(attempt.envelopes[0], error)
+            kind, message_id = attempt.envelopes[0].kind, attempt.envelopes[0].message_id
+            log.error(
+                "handler_failed", kind=kind, message_id=message_id, error=type(error).__name__, where=places(error)
+            )
             await self.finish(attempt, after_failure(error, attempt, self.clock(), self.programme.policy))
 
     async def finish(self, attempt: Attempt, decision: Wait | Dead) -> None:
@@ -193,13 +196,3 @@ class Processor:
 def _is_large(envelope: Envelope) -> bool:
     encoding = envelope.content_encoding
     return encoding != "" and unpacked_size(envelope.body, encoding) > _UNPACKED_BYTES_MAX
-
-
-def _log_failure(envelope: Envelope, error: Exception) -> None:
-    log.error(
-        "handler_failed",
-        kind=envelope.kind,
-        message_id=envelope.message_id,
-        error=type(error).__name__,
-        where=places(error),
-    )

@@ -25,7 +25,7 @@ from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
 from workers.broker.connection import as_broker_away, open_connection
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 from workers.runtime.retry import retrying
-from workers.runtime.service_loop import Failures
+from workers.runtime.service_loop import Failures, wait_for_any
 
 log = structlog.get_logger("pmp.consumer")
 
@@ -131,8 +131,7 @@ class QueueConsumer(Consumer):
         while not self._stopping.is_set():
             pause = self._settings.reconnect_seconds
             if self.is_paused:
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(self._stopping.wait(), pause)
+                await wait_for_any(self._stopping, seconds=pause)
                 continue
             try:
                 if not await self._wait_for_store():
@@ -156,8 +155,7 @@ class QueueConsumer(Consumer):
                 pause = await self._failures.record(self._part, error)
             finally:
                 self.consuming.clear()
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._stopping.wait(), pause)
+            await wait_for_any(self._stopping, seconds=pause)
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
         channel = await connection.channel(publisher_confirms=False)

@@ -86,14 +86,14 @@ class BacklogTurn(Redelivery):
         return claimed
 
 
-class DeferredRow(Source):
+class DeferredRow(Redelivery):
     """A message that waited for a prerequisite, a retry or an operator's replay."""
 
     is_first_outcome = False
 
     def __init__(self, row: Deferred) -> None:
-        self._row = row
-        self.lost_attempts, self.follows_failure = row.lost_attempts, row.code in RETRIED
+        super().__init__(row.lost_attempts)
+        self._row, self.follows_failure = row, row.code in RETRIED
         self.gives_up_at, self.waits_for, self.is_ordered = row.gives_up_at, row.waits_for, row.is_ordered
 
     async def is_from_before_upgrade(self, store: Store) -> bool:
@@ -108,10 +108,6 @@ class DeferredRow(Source):
         claimed = Claimed({self._row.envelope.key: self._row.seq})
         claimed.anyone_waits = True
         return claimed
-
-    async def end_attempt(self, tx: Transaction, key: Key) -> None:
-        """Implement ``Source.end_attempt``."""
-        await attempt_log.end(tx, key)
 
     async def finish(self, tx: Transaction, _envelopes: Sequence[Envelope]) -> None:
         """Implement ``Source.finish``."""

@@ -43,7 +43,7 @@ class Scale:
 
     def share(self, first: date, last: date) -> float:
         """Return the width as a number."""
-        begin, end = self._ends(first, last)
+        begin, end = max(0, (first - self.first).days), min(self.days, (last - self.first).days + 1)
         return max(0, end - begin) / self.days * 100
 
     def middle(self, first: date, last: date) -> float:
@@ -68,9 +68,6 @@ class Scale:
         if self.first.day != 1:
             months.append(Label(f"{self.first:%b} {self.first.day}", 0, "start", 31))
         return spaced([*now, *(Label(str(day.year), self.at(day), "start", 13) for day in years)]) + spaced(months)
-
-    def _ends(self, first: date, last: date) -> tuple[int, int]:
-        return max(0, (first - self.first).days), min(self.days, (last - self.first).days + 1)
 
 
 def percent(value: float) -> str:

@@ -195,11 +195,14 @@ class View:
         return last_end(row.fill for row in self.rows if not (has_days(row.fill) and self.is_active(row.fill)))
 
     @property
+    def has_opioid(self) -> bool:
+        """Return whether there is a daily amount to draw."""
+        return any(step.mme or step.is_unknown for step in self.steps)
+
+    @property
     def mme_top(self) -> float:
         """Return the MME at the upper edge of its lane. Zero: there is nothing to draw."""
-        if not (self.is_clinical and self.report.thresholds) or not any(
-            step.mme or step.is_unknown for step in self.steps
-        ):
+        if not (self.is_clinical and self.report.thresholds and self.has_opioid):
             return 0
         return max(self.report.thresholds.daily_mme, *(step.mme for step in self.steps))
 
@@ -238,17 +241,12 @@ class View:
         """Return whether the patient still has some of this supply."""
         return fill.ends_on >= self.today
 
-    # Release 0.1.0 offered these four. They count only what is known, so the page uses ``assessment`` instead.
+    # Release 0.1.0 offered these three. They count only what is known, so the page uses ``assessment`` instead.
 
     @property
     def peak(self) -> Step:
         """Return the highest daily amount."""
         return max(self.steps, key=lambda step: step.mme)
-
-    @property
-    def has_opioid(self) -> bool:
-        """Return whether there is a daily amount to draw."""
-        return any(step.mme or step.is_unknown for step in self.steps)
 
     @property
     def crossed(self) -> set[str]:

@@ -6,6 +6,7 @@ import logging
 import re
 import sys
 from collections.abc import MutableMapping
+from traceback import walk_tb
 from typing import Any, TextIO
 
 import structlog
@@ -48,12 +49,10 @@ def configure(level: int = logging.INFO, *, to: TextIO | None = None, process: s
 
 def places(error: BaseException) -> list[str]:
     """Return the places of a traceback, the innermost last. The error's text may contain values and is left out."""
-    found = []
-    trace = error.__traceback__
-    while trace is not None:
-        code = trace.tb_frame.f_code
-        found.append(f"{code.co_filename.rpartition('/')[2]}:{trace.tb_lineno}:{code.co_name}")
-        trace = trace.tb_next
+    found = [
+        f"{frame.f_code.co_filename.rpartition('/')[2]}:{line}:{frame.f_code.co_name}"
+        for frame, line in walk_tb(error.__traceback__)
+    ]
     return found[-8:]
 
 
@@ -62,10 +61,8 @@ _OURS = re.compile(r"/((?:handlers|messages|store|notifier|workers)/.+\.py)$")
 
 def place_of(error: BaseException) -> str:
     """Return the innermost line of our own code in a traceback: ``handlers/reviews/reviews.py:88 record``."""
-    found, trace = "", error.__traceback__
-    while trace is not None:
-        code = trace.tb_frame.f_code
-        if ours := _OURS.search(code.co_filename):
-            found = f"{ours[1]}:{trace.tb_lineno} {code.co_name}"
-        trace = trace.tb_next
+    found = ""
+    for frame, line in walk_tb(error.__traceback__):
+        if ours := _OURS.search(frame.f_code.co_filename):
+            found = f"{ours[1]}:{line} {frame.f_code.co_name}"
     return found

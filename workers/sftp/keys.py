@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from pathlib import Path
 
 import asyncssh
 
 from messages.errors import Misconfigured
+from messages.files.syncing import write_whole
 
 
 def host_keys(file: Path) -> Sequence[asyncssh.SSHKey]:
@@ -36,13 +36,7 @@ def _make_host_keys(file: Path) -> None:
         asyncssh.generate_private_key("ssh-rsa", key_size=3072),  # Older gateways know no other type.
     ]
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    draft = file.with_name(f"{file.name}.new")
-    draft.unlink(missing_ok=True)
-    with os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as made:
-        made.writelines(key.export_private_key() for key in keys)
-        made.flush()
-        os.fsync(made.fileno())
-    draft.replace(file)
+    write_whole(file, b"".join(key.export_private_key() for key in keys), prefix=f"{file.name}.", suffix=".new")
 
 
 def public_key(text: str, login: str) -> asyncssh.SSHKey:

@@ -23,7 +23,7 @@ from typing import Final
 from pydantic import TypeAdapter, ValidationError
 
 from messages.errors import Misconfigured
-from messages.files.syncing import sync
+from messages.files.syncing import sync, write_whole
 from messages.files.uploads import is_unfinished
 
 _COMPLETE_LATE: Final = timedelta(minutes=15)
@@ -249,16 +249,9 @@ class Spool:
             (self._folder / "reported").unlink(missing_ok=True)
 
     async def _store(self, entry: Entry) -> None:
-        await asyncio.to_thread(self._write_record, entry)
+        record = _RECORD.dump_json(entry)
+        await asyncio.to_thread(write_whole, self._record(entry.id), record, prefix=f"{entry.id}.", suffix=".new")
         self._entries[entry.id] = entry
-
-    def _write_record(self, entry: Entry) -> None:
-        draft = self._folder / f"{entry.id}.new"
-        draft.touch(mode=0o600)
-        draft.write_bytes(_RECORD.dump_json(entry))
-        sync(draft)
-        draft.replace(self._record(entry.id))
-        sync(self._folder)
 
     def _delete(self, file: Entry | Upload) -> None:
         self._used_bytes[file.owner.user] -= file.size_bytes

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
 from messages.history import HistoryRequestDecided, HistoryRequestsListed
@@ -12,6 +11,7 @@ from messages.history_report import HistoryAnswer
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
 from workers.portal.fields import Choice, Date, Group, Hidden, Text
 from workers.portal.forms import Form
+from workers.portal.pages.requests import read_request
 from workers.portal.routing import page
 from workers.portal.visit import Visit
 from workers.portal.wording import day
@@ -59,10 +59,7 @@ async def waiting_requests(visit: Visit) -> Response:
 @page("/admin/requests/{request}", "administer")
 async def decide(visit: Visit) -> Response:
     """Show a request, and approve or deny it."""
-    answer = await visit.read(HistoryRequestsListed, HistoryAnswer, only=visit.path["request"])
-    if not answer.requests:
-        raise HTTPException(404)
-    (request,) = answer.requests
+    request = await read_request(visit, visit.path["request"])
     form = Form(
         visit,
         Choice("decision", "Your decision", options=_DECISIONS, hint="It cannot be changed later."),

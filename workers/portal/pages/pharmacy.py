@@ -90,7 +90,8 @@ async def new_report(visit: Visit) -> Response:
         answer = await form.send(DispensationFileUploaded, content=content, file_name=name or None) or form.refusal
         if answer is not None and answer.result is not None:
             form.errors.clear()  # the report explains a refusal better
-            return _show(visit, result_of(answer, SubmissionReport))
+            outcome = _outcome(result_of(answer, SubmissionReport))
+            return visit.render("pharmacy/outcome.html", outcome.title, outcome=outcome, back=_BACK)
         if form.is_unanswered:
             return _waits(visit)
     waiting = await visit.read_list("open_errors")
@@ -140,11 +141,6 @@ def _waits(visit: Visit) -> Response:
     visit.status = 202
     visit.forms.clear()
     return visit.render("pharmacy/waits.html", "Your report is received, but not checked yet", back=_BACK)
-
-
-def _show(visit: Visit, report: SubmissionReport) -> Response:
-    outcome = _outcome(report)
-    return visit.render("pharmacy/outcome.html", outcome.title, outcome=outcome, back=_BACK)
 
 
 def _outcome_of(submission: Submission) -> Outcome:
