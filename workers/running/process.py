@@ -56,8 +56,15 @@ class Process:
         self._tasks.append(asyncio.create_task(work))
 
     def start_until_exit(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
-        """Run work that no stop waits for. It is cancelled after all other tasks."""
+        """Run work that no stop waits for. It is cancelled after all other tasks. If it fails, the process stops."""
+
+        def stop_if_failed(task: asyncio.Task[None]) -> None:
+            if not task.cancelled() and task.exception() is not None:
+                self._tasks.append(task)
+                self.stopping.set()
+
         task = asyncio.create_task(work)
+        task.add_done_callback(stop_if_failed)
         self.stack.push_async_callback(asyncio.wait, [task])
         self.stack.callback(task.cancel)
         return task
