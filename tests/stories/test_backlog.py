@@ -14,6 +14,7 @@ import signal
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AsyncExitStack
 from datetime import timedelta
+from unittest.mock import AsyncMock
 
 import aio_pika
 
@@ -140,6 +141,7 @@ async def test_a_standby_finishes_what_a_dead_reader_stored_and_http_clients_get
         assert (first.status, stored.status, stored.body["status"]) == (202, 202, "waiting")
         assert (await readers(amqp_url), patient.done()) == (1, False)
 
+        monkeypatch.setattr("store.messaging.backlog.give_back", AsyncMock())
         reader.cancel()  # As in a crash, its connection ends and its lease stays.
         await asyncio.wait([reader])
         assert leased() == [True, False]
