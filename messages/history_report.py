@@ -40,7 +40,8 @@ class Shown(Part):
 class Similar(Shown):
     """Name a person who may be the same patient. That person's fills are not in the report.
 
-    ``history.person_chosen`` with this ``no`` adds them.
+    ``history.person_chosen`` with this ``no`` adds them. ``likeness`` is ``same``, ``probable`` or ``weak``; a weak one causes no
+    caution. ``agrees`` and ``differs`` name facts, such as "birth date", and never give their values.
     """
 
     first_name: str
@@ -51,6 +52,9 @@ class Similar(Shown):
     no: int | None = None
     middle_name: str = ""
     animal_name: str | None = None
+    likeness: str | None = None
+    agrees: tuple[str, ...] | None = None
+    differs: tuple[str, ...] | None = None
 
 
 class Identity(Shown):
@@ -88,6 +92,14 @@ class ReportedPatient(Shown):
     animal_name: str | None = None
 
 
+class DailyDose(Shown):
+    """How much of one ingredient a fill gives each day. ``unit`` is such as ``mg``, or ``mcg/h`` for a patch."""
+
+    ingredient: str
+    amount: Amount
+    unit: str
+
+
 class Fill(Shown):
     """One dispensed supply. The patient uses it from ``starts_on`` to ``ends_on``: an early refill waits for the earlier supply.
 
@@ -95,8 +107,11 @@ class Fill(Shown):
     ``not_reportable``, ``exempt`` and ``imported``. An imported fill may also have ``written_on_unknown`` (``written_on`` is then
     the day filled). With the mark ``days_supply_unknown``, ``days_supply`` is 0 and ``ends_on`` is only the first day: the supply
     may still run. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be
-    of any class. ``mg_per_day`` is the dose of buprenorphine, which has no MME.
-    ``days_early`` is what was left of the supply before.
+    of any class. ``mg_per_day`` is the dose of buprenorphine, and of methadone with the mark ``treatment_program``; neither has MME.
+
+    ``days_early`` is what was left of the supply before as it was dispensed, and ``days_saved`` what early fills have added up to.
+    A fill with the mark ``possible_duplicate`` may be the fill ``same_as``, reported again; the pair counts once. With the mark
+    ``days_supply_doubted``, the daily dose may be higher than shown.
     """
 
     no: int
@@ -132,6 +147,11 @@ class Fill(Shown):
     is_unknown: bool = False
     origin: str = ""
     """How the prescription reached the pharmacy, in the codes of ASAP's DSP12."""
+    days_saved: int | None = None
+    daily_doses: tuple[DailyDose, ...] | None = None
+    same_as: int | None = None
+    is_device: bool | None = None
+    """True for a diabetes supply."""
 
 
 class Prescriber(Shown):
@@ -215,7 +235,19 @@ class Caution(Shown):
     """Say what the report does not know. ``text`` is for the reader, and ``fills`` are those that it concerns.
 
     ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``, ``animal``,
-    ``possible_animal`` or ``past_period``. More may come.
+    ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted`` or ``past_period``. More may come.
+    """
+
+    code: str
+    text: str
+    fills: tuple[int, ...] = ()
+
+
+class Fact(Shown):
+    """State something that the indicators do not cover. It is no alarm, and sends no e-mail.
+
+    ``code`` is ``several_sedatives``, ``treatment_with_opioid``, ``opioid_with_gabapentinoid``, ``fifty_mme`` or
+    ``animals_have_fills``. More may come.
     """
 
     code: str
@@ -242,7 +274,7 @@ class Access(Shown):
 
 
 class HistoryReport(Shown):
-    """The whole report. ``complete_to`` is earlier than ``made_at`` if the newest records are not in it yet.
+    """The whole report. It has all records that were received before ``complete_to``, which is usually a minute ago at most.
 
     A report about a prescriber or pharmacy has a ``subject`` instead of a ``patient``. Its fills name one of the ``patients``.
     ``indicators`` lists what was reached, and is absent if that is nothing but an assessment cannot tell. Reports that were
@@ -273,6 +305,7 @@ class HistoryReport(Shown):
     prescribers: tuple[Prescriber, ...] = ()
     pharmacies: tuple[Pharmacy, ...] = ()
     notices: tuple[str, ...] = ()
+    facts: tuple[Fact, ...] | None = None
 
     @property
     def made_on(self) -> date:
@@ -281,7 +314,10 @@ class HistoryReport(Shown):
 
 
 class ListedPerson(Shown):
-    """One person who may be meant. The list has no drugs, and the user chooses by ``no`` (rule 83)."""
+    """One person who may be meant. The list has no drugs, and the user chooses by ``no`` (rule 83).
+
+    ``likeness``, ``agrees`` and ``differs`` are as in ``Similar``.
+    """
 
     no: int
     last_name: str
@@ -292,6 +328,9 @@ class ListedPerson(Shown):
     is_exact: bool = False
     middle_name: str = ""
     animal_name: str | None = None
+    likeness: str | None = None
+    agrees: tuple[str, ...] | None = None
+    differs: tuple[str, ...] | None = None
 
 
 class ListedRequest(Shown):
