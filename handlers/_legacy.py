@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from datetime import date, datetime
+from typing import Final
 
 from handlers.accounts.current_password import compare_unless_locked
 from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
@@ -14,10 +15,27 @@ from handlers.drugs.strengths import STRENGTHS, strengths_of
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import indicators_in, rounded_mme
 from handlers.outcomes import Refuse
-from handlers.patients.clues import Noticed, notice_in
+from handlers.patients.birth_dates import _names
+from handlers.patients.clues import Noticed, notice_in, number_clues, phone_of
 from handlers.patients.duplicates import Comparison, writes_of
+from handlers.patients.matching import (
+    _BIRTH_DATE,
+    FIRST_NAME,
+    LAST_NAME,
+    POINTS_MIN,
+    Names,
+    Wanted,
+    _is_other_sex,
+    _other_points,
+    _points_of_names,
+    animal_points,
+    birth_date_points,
+)
+from handlers.patients.model import is_other_middle_name
+from handlers.patients.namesakes import Entry, Traits, differing
 from handlers.patients.rekeying import _PAGE_RECORDS, Moves, _moves_in
 from handlers.patients.search import Match, Search
+from handlers.patients.written_forms import identity_in
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span as IndicatorsSpan
 from handlers.reviews.assessment import assess
@@ -39,6 +57,7 @@ from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
+from store.patients.identities import Identity
 from store.registration.registrations import Registration
 from store.reviews.treatments import RecordKey
 
@@ -104,6 +123,93 @@ def read_strengths(lines: Iterable[str], *, ndc_digits: int = NDC_DIGITS) -> dic
         Invalid: the header or a line is wrong. The error names the line and the column.
     """
     return strengths_of(Table(lines, [STRENGTHS]), ndc_digits=ndc_digits)
+
+
+def contradictions(one: Traits, other: Traits) -> set[str]:
+    """Return the facts that cannot be those of one person."""
+    found = {"different middle names"} if is_other_middle_name(one.middle, other.middle) else set()
+    if one.generation and other.generation and one.generation != other.generation:
+        found.add("different suffixes")
+    others = set(other.numbers) - set(one.numbers)
+    if any(mine[:2] == theirs[:2] for mine in set(one.numbers) - set(other.numbers) for theirs in others):
+        found.add("different identity numbers")
+    return found
+
+
+def differ_in_birth_date(own: Iterable[Entry], others: Iterable[Entry]) -> bool:
+    """Tell whether two patients are probably one person, although a pharmacy has another birth date."""
+    theirs = differing(others)
+    pairs = [(one, other) for one in differing(own) for other in theirs]
+    facts = {fact for one, other in pairs for fact in contradictions(one.traits, other.traits)}
+    if "different suffixes" in facts:  # a child's record may have the number of the parent
+        return False
+    may_be_relatives = bool(facts) or any(one.traits.generation != other.traits.generation for one, other in pairs)
+    return any(
+        _have_one_number(one, other) or (not may_be_relatives and _have_one_home(one, other))
+        for one, other in pairs
+        if _names(identity_in(one.row, one.key)) == _names(identity_in(other.row, other.key))
+    )
+
+
+def _have_one_number(one: Entry, other: Entry) -> bool:
+    return bool(number_clues(one, other.row["patient_born_on"]) & number_clues(other))
+
+
+def _have_one_home(one: Entry, other: Entry) -> bool:
+    home, its = ((phone_of(each), street_of(each.original("PAT12"))) for each in (one, other))
+    return all(home) and home == its
+
+
+PROPOSED_POINTS_MIN: Final = 26
+"""The least number of points of two persons who are proposed for merging (rule 117)."""
+_SAME_STREET: Final = 8
+_CLOSE_NAMES: Final = 16.0
+"""The least number of points for both names if two persons have neither the street nor the ZIP code in common."""
+
+
+def may_be_related(wanted: Wanted, one: Identity) -> bool:
+    """Tell whether a written form fits, or has the birth date and the ZIP code or one similar name."""
+    if wanted.born_on != one.born_on:
+        return animal_points(wanted, one) >= POINTS_MIN
+    return wanted.zip == one.zip or max(_points_of_names(wanted.names, one)) > 0
+
+
+def street_of(address: str) -> str:
+    """Return the house number and the first word of the street. Pharmacies write the rest in different ways: ``12 ELM``."""
+    words = address.upper().replace(".", " ").split()
+    return " ".join(words[:2]) if len(words) > 1 and words[0][0].isdigit() else ""
+
+
+def evidence(one: Identity, other: Identity, *, is_same_street: bool) -> frozenset[str]:
+    """Return the facts by which two written forms are probably one person; none if they are not enough (rule 117).
+
+    Members of a family share name and address. A parent and a child differ in the birth date. Siblings differ in the first name,
+    and in the birth date or the sex. Only twins of one sex cannot be recognised.
+    """
+    last, first = _points_of_names(Names.written(one.last_name, one.first_name), other)
+    birth_date = birth_date_points(one.born_on, other.born_on)
+    is_same_zip = bool(one.zip) and one.zip == other.zip
+    total = last + first + birth_date + _other_points(one.zip, one.gender, other) + _SAME_STREET * is_same_street
+    are_siblings = first < 0 and (birth_date < _BIRTH_DATE or _is_other_sex(one.gender, other.gender))
+    are_strangers = not (is_same_zip or is_same_street) and last + first < _CLOSE_NAMES
+    if total < PROPOSED_POINTS_MIN or birth_date < 0 or are_siblings or are_strangers:
+        return frozenset()
+    facts = {
+        f"{'same' if found == equal else 'similar'} {name}"
+        for name, found, equal in (
+            ("last name", last, LAST_NAME),
+            ("first name", first, FIRST_NAME),
+            ("birth date", birth_date, _BIRTH_DATE),
+        )
+        if found > 0
+    }
+    facts |= {"same ZIP code"} if is_same_zip else set()
+    return frozenset(facts | ({"same street"} if is_same_street else set()))
+
+
+def is_same_street(one: Identity, other: Identity, streets: Set[str], others: Set[str]) -> bool:
+    """Return whether two persons have lived in one street. Another town may have a street of this name."""
+    return one.zip[:3] == other.zip[:3] and not streets.isdisjoint(others)
 
 
 async def find_persons(tx: Transaction, criteria: Criteria, *, is_animal: bool = False) -> list[Match]:

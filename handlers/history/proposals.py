@@ -14,7 +14,9 @@ from handlers.history.people import identities_of, pharmacies_of, prescribers_of
 from handlers.history.supplies import Dispensed, dispensed_to
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import key_and_part, part_of
-from handlers.patients.namesakes import entries_in, namesakes
+from handlers.patients.model import Counts, best_of
+from handlers.patients.namesakes import entries_in, forms_in, namesakes
+from handlers.patients.rarity import read_counts
 from handlers.program.policy import Policy
 from handlers.registry import handles
 from messages.history_report import Proposal, ProposedPerson
@@ -51,7 +53,7 @@ async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> D
     """Return a page of proposals, with both persons of each. Only the asking program can open it (rule 117)."""
     message = context.message
     public_key(message.answer_key)
-    found = await proposals.listed(context.tx, message.state, before=message.before or sys.maxsize, most=_PAGE)
+    found = await proposals.ranked(context.tx, message.state, before=message.before or sys.maxsize, limit=_PAGE)
     shown = [await describe(context.tx, one, context.policy, now=context.now) for one in found]
     return await answer(context, "", "complete", proposals=tuple(shown))
 
@@ -78,11 +80,23 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         state=one.state,
         patient_ids=tuple(current),
         found_at=one.found_at,
-        evidence=one.evidence,
+        evidence=(*one.evidence, *(() if one.is_mix else await _further_facts(tx, people, one.evidence))),
         text=one.text,
         persons=tuple([await _person(tx, found, policy, now) for found in people if found]),
         merges=tuple(sorted(merges)),
     )
+
+
+async def _further_facts(tx: Transaction, people: Sequence[Sequence[Dispensed]], stored: Sequence[str]) -> list[str]:
+    """Return what differs between two persons, and whether they have one phone. Stored, it would count as new evidence."""
+    if len(people) != 2 or not all(people):
+        return []
+    forms, others = (forms_in(entries_in(fill.row for fill in person)) for person in people)
+    counts = Counts()
+    await read_counts(tx, forms | others, counts)
+    verdict = best_of(forms, others, counts)
+    differing = [fact for fact in verdict.differs if f"similar {fact}" not in stored and f"same {fact}" not in stored]
+    return [*(["same phone"] if "phone" in verdict.agrees else []), *(f"different {fact}" for fact in differing)]
 
 
 def _told_apart(found: Sequence[Dispensed]) -> list[Sequence[Dispensed]]:

@@ -51,7 +51,8 @@ async def release(
         if not request.patient_ids:
             await requests.settle(context.tx, request.request_id, "error", now=context.now)
         return await answer(context, request.request_id, "error", text=too_many.text)
-    await count_review(context, asker, patient_ids, also_key="" if similar else _key_without_sex(report.patient))
+    is_doubtful = any(person.likeness != "weak" for person in similar)
+    await count_review(context, asker, patient_ids, also_key="" if is_doubtful else _key_without_sex(report.patient))
     beside = similar if report.patient is None else ()
     return await send_report(context, asker, request, report, patient_ids, listed=listed, similar=beside, animal=animal)
 

@@ -87,13 +87,13 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
     found = await search.under_names([criteria, *other_names], animal)
     await _propose_namesakes(context, search, found)
     exact = [one for one in found if one.is_exact]
-    if len(exact) == 1 or (asker.sees != "investigator" and search.is_one_person(exact)):
-        others = {one.patient_id: one.shown(0) for one in found if not one.is_exact}
-        return await _release(context, asker, request, search, [one.patient_id for one in exact], others)
+    if len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact)):
+        return await _release(context, asker, request, search, [one.patient_id for one in exact])
     if animal is None and not exact:  # the first name may be that of an animal
         named = await search.animals(criteria, Animal(name=criteria.first_name))
         found = [*(replace(one, is_exact=False) for one in named if one.is_exact), *found]
-    listed = {one.patient_id: one.shown(no) for no, one in enumerate(found[:LISTED_MAX], start=1)}
+    compared = await search.with_differences(found[:LISTED_MAX])
+    listed = {one.patient_id: one.shown(no) for no, one in enumerate(compared, start=1)}
     outcome: AnswerOutcome = "choose" if listed else "no-data"
     if not listed and not search.is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
@@ -130,22 +130,19 @@ async def _propose_namesakes(context: HandlerContext[Any], search: Search, found
 
 
 async def _release(
-    context: HandlerContext[Any], asker: Asker, request: Request, search: Search, people: Sequence[str], others: Listed
+    context: HandlerContext[Any], asker: Asker, request: Request, search: Search, people: Sequence[str]
 ) -> Done:
-    """Answer with a report, which names those who may be the same patient, and the ``others`` who fit the criteria (rule 85).
+    """Answer with a report, which names those who may be the same patient (rule 85).
 
     Within a request, a number always means the same person.
     """
-    listed, similar = dict(_listed(request)), {}
+    listed, shown = dict(_listed(request)), []
     born_on = {listed[one].date_of_birth.isoformat() for one in people if one in listed} | _birth_dates(request)
     if asker.audience in _SEE_SIMILAR:
-        similar = {one.patient_id: one.shown(0) for one in await search.beside(people, born_on)}
-        if not any(search.known[one].is_animal for one in people if one in search.known):  # another pet is not similar
-            similar |= {patient_id: one for patient_id, one in others.items() if one.animal_name is None}
-    shown = [
-        listed.setdefault(patient_id, one.model_copy(update={"no": len(listed) + 1}))
-        for patient_id, one in [*similar.items()][:LISTED_MAX]
-    ]
+        for match in (await search.beside(people, born_on))[:LISTED_MAX]:
+            earlier = listed.get(match.patient_id)
+            listed[match.patient_id] = match.shown(earlier.no if earlier else len(listed) + 1)
+            shown.append(listed[match.patient_id])
     pets = [listed[one].animal_name for one in people if one in listed]
     pets += [search.known[one].entries[0].traits.animal for one in people if one in search.known]
     animal = next(
@@ -183,8 +180,7 @@ async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
             await proposals.propose(context.tx, first, other, evidence, now=context.now)
     sees_now = "patient" if request.audience == "patient" else sees
     asker = Asker(actor, sees_now, Period(from_on=request.from_on, to_on=request.to_on))
-    others = {patient_id: one for patient_id, one in listed.items() if patient_id not in people}
-    return await _release(context, asker, request, Search(context.tx), people, others)
+    return await _release(context, asker, request, Search(context.tx), people)
 
 
 def _chosen(context: HandlerContext[HistoryPersonChosen], request: Request, listed: Listed) -> list[str]:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
-from handlers.patients.clues import clues_of, number_clues, phone_of
-from handlers.patients.matching import Names, street_of
+from handlers.patients.clues import clues_of, phone_of
+from handlers.patients.matching import Names
 from handlers.patients.names import sounds_of
-from handlers.patients.namesakes import Entry, contradictions, differing
+from handlers.patients.namesakes import Entry, differing
 from handlers.patients.written_forms import identity_in
 from store.contract import Transaction
 from store.patients import clues, identities
@@ -45,29 +45,5 @@ def has_same_name(one: Identity, form: Identity) -> bool:
     return identities.is_namesake(one, form) and _names(one) == _names(form)
 
 
-def differ_in_birth_date(own: Iterable[Entry], others: Iterable[Entry]) -> bool:
-    """Tell whether two patients are probably one person, although a pharmacy has another birth date."""
-    theirs = differing(others)
-    pairs = [(one, other) for one in differing(own) for other in theirs]
-    facts = {fact for one, other in pairs for fact in contradictions(one.traits, other.traits)}
-    if "different suffixes" in facts:  # a child's record may have the number of the parent
-        return False
-    may_be_relatives = bool(facts) or any(one.traits.generation != other.traits.generation for one, other in pairs)
-    return any(
-        _have_one_number(one, other) or (not may_be_relatives and _have_one_home(one, other))
-        for one, other in pairs
-        if _names(identity_in(one.row, one.key)) == _names(identity_in(other.row, other.key))
-    )
-
-
 def _names(one: Identity) -> tuple[str, ...]:
     return Names.written(one.last_name, one.first_name).both
-
-
-def _have_one_number(one: Entry, other: Entry) -> bool:
-    return bool(number_clues(one, other.row["patient_born_on"]) & number_clues(other))
-
-
-def _have_one_home(one: Entry, other: Entry) -> bool:
-    home, its = ((phone_of(each), street_of(each.original("PAT12"))) for each in (one, other))
-    return all(home) and home == its

@@ -7,18 +7,20 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
+from handlers.patients.forms import phone_in
 from handlers.patients.keys import KEY_DIGITS, keyed_hash
 from handlers.patients.namesakes import Entry, Traits, differing_in
 from handlers.patients.persons import known_under
+from handlers.patients.rarity import uncounted_in
 from store.contract import Transaction
 from store.patients import clues
 from store.patients.clues import Clue
+from store.patients.value_counts import Uncounted
 from store.reviews.spans import Span
 
-_PHONE_DIGITS: Final = 10
 _HOLDERS_MAX: Final = 5
 """A number that more persons with one birth date have is a filler."""
 
@@ -28,11 +30,16 @@ Form = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Noticed:
-    """What some records showed: new clues, pairs with one identity number, and the evidence of ids that hide namesakes."""
+    """What some records showed: new clues, pairs with one clue, the evidence of ids that hide namesakes, and values to count.
+
+    ``earlier_pairs`` had their clue in common before these records came.
+    """
 
     clues: Set[Clue] = frozenset()
     pairs: Set[tuple[Form, Form]] = frozenset()
     namesakes: Iterable[tuple[str, Set[str]]] = ()
+    earlier_pairs: Set[tuple[Form, Form]] = frozenset()
+    uncounted: Uncounted = field(default_factory=dict)
 
 
 def clues_of(one: Entry, born_on: str = "") -> set[str]:
@@ -43,8 +50,7 @@ def clues_of(one: Entry, born_on: str = "") -> set[str]:
 
 def phone_of(one: Entry) -> str:
     """Return the digits of the phone number in a record; none for a filler."""
-    phone = "".join(filter(str.isdigit, one.original("PAT17")))[-_PHONE_DIGITS:]
-    return phone if len(phone) == _PHONE_DIGITS and len(set(phone[3:])) > 1 else ""
+    return phone_in(one.original("PAT17"))
 
 
 def number_clues(one: Entry, born_on: str = "") -> set[str]:
@@ -60,7 +66,7 @@ def _clue(one: Entry, born_on: str, *facts: str) -> str:
 
 
 async def notice_in(tx: Transaction, span: Span) -> Noticed:
-    """Compare the records of a span with all earlier ones. Only a clue that is new for its holder causes work."""
+    """Compare the records of a span with all earlier ones."""
     rows = await clues.records_in(tx, span)
     entries = [one for one in differing_in(rows) if one.traits.animal is None]
     found = {Clue(clue, one.key, one.zip) for one in entries for clue in clues_of(one)}
@@ -68,16 +74,14 @@ async def notice_in(tx: Transaction, span: Span) -> Noticed:
     found |= {Clue(one.key, one.traits.id_under(one.key), "") for one in entries if one.traits != Traits()}
     stored = set(await clues.holders(tx, {one.clue for one in found})) if found else set()
     new, holders = found - stored, _by_clue(found | stored)
-    numbers = {clue for one in entries for clue in number_clues(one)}
-    pairs = {
-        (one[1:], other[1:])
-        for one in new
-        if one.clue in numbers and len({other.holder for other in holders[one.clue]}) <= _HOLDERS_MAX
-        for other in holders[one.clue]
-        if other.holder != one.holder
-    }
+    pairs: dict[bool, set[tuple[Form, Form]]] = {True: set(), False: set()}
+    for one in found:
+        sharing = holders[one.clue]
+        if not one.holder.startswith(one.clue) and 1 < len({other.holder for other in sharing}) <= _HOLDERS_MAX:
+            pairs[one in new] |= {(one[1:], other[1:]) for other in sharing if other.holder != one.holder}
     keys = {one.clue for one in new if one.holder.startswith(one.clue) and len(holders[one.clue]) > 1}
-    return Noticed(new, pairs, [(one.decided_id, one.evidence) for one in await known_under(tx, keys) if one.evidence])
+    namesakes = [(one.decided_id, one.evidence) for one in await known_under(tx, keys) if one.evidence]
+    return Noticed(new, pairs[True], namesakes, pairs[False], await uncounted_in(tx, (one.form for one in entries)))
 
 
 def _by_clue(found: Iterable[Clue]) -> Mapping[str, list[Clue]]:

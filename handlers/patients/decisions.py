@@ -94,8 +94,8 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
     same = [] if proposal.is_mix else await proposals.between(context.tx, keys[persons[0]], keys[persons[1]])
     for no in {proposal.no, *(one.no for one in same)}:
         await proposals.decide(context.tx, no, "declined", _decision(context))
-    if proposal.is_mix:  # the records of namesakes now count together
-        await treatments.mark(context.tx, keys[persons[0]])
+    # For alerts, the records of namesakes now count together, and those of two patients no longer do.
+    await treatments.mark(context.tx, [key for person in persons for key in keys[person]])
     return DONE
 
 

@@ -7,24 +7,26 @@ other work. It first reads, and writes the result afterwards, so that nobody wai
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from functools import partial
 from typing import Final
 
+from handlers.patients import model
 from handlers.patients.clues import Form, Noticed, notice_in
+from handlers.patients.forms import form_of_identity
 from handlers.patients.keys import Person, patient_key
-from handlers.patients.matching import evidence, street_of
+from handlers.patients.model import Counts, Verdict, best_of, compare, may_reach
 from handlers.patients.names import sound_of, sounds_of
-from handlers.patients.originals import read_original
+from handlers.patients.namesakes import differing_in
+from handlers.patients.rarity import read_counts
 from handlers.patients.search import persons_of
-from handlers.patients.written_forms import identity_in
 from store.contract import Transaction
 from store.history import fills
-from store.patients import clues, identities, proposals
+from store.patients import clues, identities, proposals, value_counts
 from store.patients.identities import Identity
-from store.reviews import projection_progress, spans
+from store.reviews import projection_progress, spans, treatments
 from store.reviews.spans import Position, Span
 
 _FORMS_MAX: Final = 20
@@ -34,7 +36,12 @@ _PAIRS_MAX: Final = 50
 _PROPOSALS_MAX: Final = 25
 """So many are written in one transaction. Each takes up to 2 ms, and others wait meanwhile."""
 _RECORDS_MAX: Final = 1000
+_VALUES_MAX: Final = 500
+"""So many values are counted in one transaction. That takes about as long as the proposals of one."""
 _FILLS_MAX: Final = 5000
+"""So many records of one key are compared."""
+_EVIDENCE: Final = frozenset({"last name", "first name", "birth date", "identity number", "street", "ZIP code"})
+"""The facts that stored evidence names. Another word would be new evidence, and bring declined proposals back (rule 118)."""
 _UNKNOWN_SOUND: Final = "-"
 
 Pair = tuple[Form, Form]
@@ -51,46 +58,63 @@ class Comparison:
     noticed: Noticed = field(default_factory=Noticed)
     end: Position | None = None
     """Where the search goes on. Without it, that is the message after ``upto``."""
+    bits: Mapping[tuple[str, str], int] = field(default_factory=dict)
+    """The bits of those pairs that the model has proposed."""
 
 
 async def compare_new(tx: Transaction) -> Comparison:
     """Compare some new written forms with similar ones, and look for prescriptions under two persons."""
     new = await identities.not_compared(tx, most=_FORMS_MAX)
     sounds = {one: sound_of(one.last_name) or _UNKNOWN_SOUND for one in new}
-    found: dict[Pair, set[str]] = defaultdict(set)
+    counts, likely = Counts(), set[Pair]()
+    await read_counts(tx, map(form_of_identity, new), counts)
     compared: dict[Identity, str] = {}
     for one in new:
-        if len(found) >= _PAIRS_MAX:
+        if len(likely) >= _PAIRS_MAX:
             break
-        for other, facts in (await _similar(tx, one, sounds)).items():
-            found[_form(one), _form(other)] |= facts
+        likely |= {(_form(one), _form(other)) for other in await _similar(tx, one, sounds, counts)}
         compared[one] = sounds[one]
     start, read = await spans.position(tx, "proposals"), (await projection_progress.progress(tx)).passed_seq
     span = await spans.next_span(tx, start, upto=read, limit=_RECORDS_MAX)
     has_records = span.end != start
-    for pair, facts in (await _prescriptions(tx, span)).items() if has_records else ():
-        found[pair] |= facts
+    shared = await _prescriptions(tx, span) if has_records else {}
     noticed = await notice_in(tx, span) if has_records else Noticed()
-    for pair in noticed.pairs:
-        found[pair] |= {"same birth date", "same identity number"}
-    person_of = await persons_of(tx, {form for pair in found for form in pair})
-    by_person: dict[tuple[str, str], set[str]] = defaultdict(set)
-    for (one_form, other_form), facts in found.items():
-        by_person[person_of[one_form], person_of[other_form]] |= facts
-    return Comparison(compared, span.upto, by_person, bool(new) or has_records, noticed, span.end)
+    likely |= noticed.pairs
+    verdicts = await _probable(tx, likely | noticed.earlier_pairs, counts)
+    person_of = await persons_of(tx, {form for pair in (*shared, *verdicts) for form in pair})
+    found: dict[tuple[str, str], set[str]] = defaultdict(set)
+    bits: dict[tuple[str, str], int] = {}
+    for pair, facts in shared.items():
+        found[person_of[pair[0]], person_of[pair[1]]] |= facts
+    for pair, verdict in verdicts.items():
+        ids = person_of[pair[0]], person_of[pair[1]]
+        if ids[0] != ids[1] and (pair in likely or not await proposals.about(tx, *ids)):
+            found[ids] |= _evidence(verdict)
+            bits[ids] = max(bits.get(ids, 0), int(verdict.bits))
+    return Comparison(compared, span.upto, found, bool(new) or has_records, noticed, span.end, bits)
 
 
 def writes_of(result: Comparison, *, now: datetime) -> Iterator[Callable[[Transaction], Awaitable[None]]]:
     """Yield the transactions that store a result. Only the last moves the search on; repeating the others changes nothing."""
     found = [*sorted(result.found.items()), *(((key, ""), facts) for key, facts in result.noticed.namesakes)]
     for start in range(0, len(found), _PROPOSALS_MAX):
-        yield partial(_propose, found=found[start : start + _PROPOSALS_MAX], now=now)
+        yield partial(_propose, found=found[start : start + _PROPOSALS_MAX], bits=result.bits, now=now)
+    uncounted = sorted(result.noticed.uncounted.items())
+    for start in range(0, len(uncounted), _VALUES_MAX):
+        yield partial(value_counts.add, uncounted=dict(uncounted[start : start + _VALUES_MAX]))
     yield partial(_note_compared, result=result)
 
 
-async def _propose(tx: Transaction, found: Iterable[tuple[tuple[str, str], Set[str]]], now: datetime) -> None:
-    for (patient_id, other_id), facts in found:
-        await proposals.propose(tx, patient_id, other_id, facts, now=now)
+async def _propose(
+    tx: Transaction,
+    found: Iterable[tuple[tuple[str, str], Set[str]]],
+    bits: Mapping[tuple[str, str], int],
+    now: datetime,
+) -> None:
+    for ids, facts in found:
+        await proposals.propose(tx, *ids, facts, now=now, bits=bits.get(ids))
+        if ids in bits:  # their records may now count together for alerts (rule 29)
+            await treatments.mark(tx, ids)
 
 
 async def _note_compared(tx: Transaction, result: Comparison) -> None:
@@ -99,8 +123,8 @@ async def _note_compared(tx: Transaction, result: Comparison) -> None:
     await spans.move_to(tx, "proposals", result.end or Position(result.upto + 1))
 
 
-async def _similar(tx: Transaction, one: Identity, sounds: Mapping[Identity, str]) -> Mapping[Identity, Set[str]]:
-    """Return the written forms that are probably the same person, with the evidence.
+async def _similar(tx: Transaction, one: Identity, sounds: Mapping[Identity, str], counts: Counts) -> list[Identity]:
+    """Return the written forms whose records may show that they are the same person.
 
     ``sounds`` has the forms that are compared now. The index of last names does not have them yet.
     """
@@ -110,38 +134,31 @@ async def _similar(tx: Transaction, one: Identity, sounds: Mapping[Identity, str
         *await identities.same_home(tx, last_sound=sounds[one], zip_code=one.zip),
         *(other for other, sound in sounds.items() if (sound, other.zip) == (sounds[one], one.zip)),
     }
-    likely = [
-        other for other in near if other.patient_key != one.patient_key and evidence(one, other, is_same_street=True)
-    ]
-    if not likely:
-        return {}
-    streets = await _streets(tx, {one.patient_key, *(other.patient_key for other in likely)})
-    found = {
-        other: evidence(
-            one, other, is_same_street=is_same_street(one, other, streets[_form(one)], streets[_form(other)])
-        )
-        for other in likely
-    }
-    return {other: facts for other, facts in found.items() if facts}
-
-
-def is_same_street(one: Identity, other: Identity, streets: Set[str], others: Set[str]) -> bool:
-    """Return whether two persons have lived in one street. Another town may have a street of this name."""
-    return one.zip[:3] == other.zip[:3] and not streets.isdisjoint(others)
+    form = form_of_identity(one)
+    others = (other for other in near if other.patient_key != one.patient_key)
+    return [other for other in others if may_reach(compare(form, form_of_identity(other), counts), "probable")]
 
 
 def _form(one: Identity) -> Form:
     return one.patient_key, one.zip
 
 
-async def _streets(tx: Transaction, keys: Iterable[str]) -> Mapping[Form, set[str]]:
-    """Return the streets of each person in all fills."""
-    rows = await fills.of_keys(tx, sorted(keys), from_on=date.min, to_on=date.max, most=_FILLS_MAX)
-    streets: dict[Form, set[str]] = defaultdict(set)
-    for row in rows:
-        if street := street_of(read_original(row["original"])("PAT12")):
-            streets[_form(identity_in(row))].add(street)
-    return streets
+async def _probable(tx: Transaction, pairs: Collection[Pair], counts: Counts) -> Mapping[Pair, Verdict]:
+    """Return the pairs that are probably one person, judged by their records."""
+    written: dict[Form, set[model.Form]] = defaultdict(set)
+    for key in sorted({key for pair in pairs for key, _ in pair}):
+        for entry in differing_in(await fills.of_keys(tx, [key], from_on=date.min, to_on=date.max, most=_FILLS_MAX)):
+            if entry.traits.animal is None:
+                written[entry.key, entry.zip].add(entry.form)
+    await read_counts(tx, (form for forms in written.values() for form in forms), counts)
+    with_records = (pair for pair in sorted(pairs) if pair[0] in written and pair[1] in written)
+    verdicts = {pair: best_of(written[pair[0]], written[pair[1]], counts) for pair in with_records}
+    return {pair: verdict for pair, verdict in verdicts.items() if verdict.is_probable}
+
+
+def _evidence(verdict: Verdict) -> set[str]:
+    same = {f"same {fact}" for fact in verdict.agrees if fact in _EVIDENCE}
+    return same | {f"similar {fact}" for fact in verdict.resembles}
 
 
 async def _prescriptions(tx: Transaction, span: Span) -> Mapping[Pair, set[str]]:

@@ -1,27 +1,22 @@
-"""Compare what a user asked for with the written forms of persons (rules 82–85). The points only rank the candidates."""
+"""Tell which written forms are exactly what a user asked for, and rank those of animals by points (rules 82, 83)."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import cache, cached_property, lru_cache
+from functools import cached_property
 from typing import Final
 
 from jellyfish import jaro_winkler_similarity
-from nicknames import NickNamer
 
+from handlers.patients.model import are_nicknames
 from handlers.patients.names import name_words, surname
 from store.patients.identities import Identity
 
 POINTS_MIN: Final = 17.5
-"""The least number of points of a person who is listed."""
-PROPOSED_POINTS_MIN: Final = 26
-"""The least number of points of two persons who are proposed for merging (rule 117)."""
+"""The least number of points of an animal that is listed."""
 LAST_NAME: Final = 12.0
 FIRST_NAME: Final = 9.0
 _BIRTH_DATE: Final = 15
-_SAME_STREET: Final = 8
-_CLOSE_NAMES: Final = 16.0
-"""The least number of points for both names if two persons have neither the street nor the ZIP code in common."""
 _DIFFERENT_NAME: Final = -6.0
 _INITIAL: Final = 2.0
 _VERY_SIMILAR, _SIMILAR = 0.92, 0.85
@@ -68,25 +63,12 @@ def is_exact(wanted: Wanted, one: Identity) -> bool:
     )
 
 
-def points(wanted: Wanted, one: Identity) -> float:
-    """Return how well a written form of a person fits."""
+def animal_points(wanted: Wanted, one: Identity) -> float:
+    """Return how well the written form of an animal fits. It may have the owner's names, so the model does not apply."""
     names = sum(_points_of_names(wanted.names, one))
     is_same_sex = wanted.gender == one.gender and wanted.gender in _KNOWN_SEXES
     birth_date = birth_date_points(wanted.born_on, one.born_on)
     return names + birth_date + _other_points(wanted.zip, wanted.gender, one) + is_same_sex
-
-
-def may_be_related(wanted: Wanted, one: Identity) -> bool:
-    """Tell whether a written form fits, or has the birth date and the ZIP code or one similar name."""
-    if wanted.born_on != one.born_on:
-        return points(wanted, one) >= POINTS_MIN
-    return wanted.zip == one.zip or max(_points_of_names(wanted.names, one)) > 0
-
-
-def street_of(address: str) -> str:
-    """Return the house number and the first word of the street. Pharmacies write the rest in different ways: ``12 ELM``."""
-    words = address.upper().replace(".", " ").split()
-    return " ".join(words[:2]) if len(words) > 1 and words[0][0].isdigit() else ""
 
 
 def _other_points(zip_code: str, gender: str, one: Identity) -> int:
@@ -95,33 +77,6 @@ def _other_points(zip_code: str, gender: str, one: Identity) -> int:
     if zip_code:
         total = 7 if zip_code[:5] == one.zip[:5] else 2 if zip_code[:3] == one.zip[:3] else -1
     return total - 5 if _is_other_sex(gender, one.gender) else total
-
-
-def evidence(one: Identity, other: Identity, *, is_same_street: bool) -> frozenset[str]:
-    """Return the facts by which two written forms are probably one person; none if they are not enough (rule 117).
-
-    Members of a family share name and address. A parent and a child differ in the birth date. Siblings differ in the first name,
-    and in the birth date or the sex. Only twins of one sex cannot be recognised.
-    """
-    last, first = _points_of_names(Names.written(one.last_name, one.first_name), other)
-    birth_date = birth_date_points(one.born_on, other.born_on)
-    is_same_zip = bool(one.zip) and one.zip == other.zip
-    total = last + first + birth_date + _other_points(one.zip, one.gender, other) + _SAME_STREET * is_same_street
-    are_siblings = first < 0 and (birth_date < _BIRTH_DATE or _is_other_sex(one.gender, other.gender))
-    are_strangers = not (is_same_zip or is_same_street) and last + first < _CLOSE_NAMES
-    if total < PROPOSED_POINTS_MIN or birth_date < 0 or are_siblings or are_strangers:
-        return frozenset()
-    facts = {
-        f"{'same' if found == equal else 'similar'} {name}"
-        for name, found, equal in (
-            ("last name", last, LAST_NAME),
-            ("first name", first, FIRST_NAME),
-            ("birth date", birth_date, _BIRTH_DATE),
-        )
-        if found > 0
-    }
-    facts |= {"same ZIP code"} if is_same_zip else set()
-    return frozenset(facts | ({"same street"} if is_same_street else set()))
 
 
 def is_similar_name(one: str, other: str) -> bool:
@@ -159,24 +114,13 @@ def _name_points(wanted: tuple[str, ...], found: tuple[str, ...], equal: float) 
         return equal
     if any(word in found and len(word) > 1 for word in wanted):
         return equal - 2
-    if _full_names(wanted[0]) & _full_names(found[0]):
+    if are_nicknames(wanted[0], found[0]):
         return equal - 1
     similarity = jaro_winkler_similarity(whole, other)
     if similarity >= _SIMILAR:
         return equal - 3 if similarity >= _VERY_SIMILAR else equal / 2
     is_initial = 1 in (len(whole), len(other)) and whole[:1] == other[:1]
     return _INITIAL if is_initial else _DIFFERENT_NAME
-
-
-@cache
-def _nicknames() -> NickNamer:
-    return NickNamer()
-
-
-@lru_cache(maxsize=16_384)
-def _full_names(name: str) -> frozenset[str]:
-    """Return the name, and the names of which it is a short form."""
-    return frozenset({name, *_nicknames().canonicals_of(name)})
 
 
 def _is_other_sex(one: str, other: str) -> bool:

@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
+from handlers.patients.forms import form_of_names, phone_in, street_in
 from handlers.patients.keys import Person, is_animal, part_of, patient_key, short_zip
+from handlers.patients.model import Counts, Form, Verdict, compare
 from handlers.patients.names import all_words, generation_of, repaired
 from handlers.patients.originals import Original, patient_text, read_original
 from messages.asap.fields import PLACEHOLDERS, species_of
@@ -28,6 +30,13 @@ _OF_A_PHARMACY: Final = "03"
 _OF_ANY_KIND: Final = frozenset({"00", "09", "99"})
 """PAT02: 03 is a number of the pharmacy's own system. Those of no type, of a vendor and "other" cannot be compared."""
 _NO_NUMBER: Final = re.compile(r"\D*|(.)\1*|1234567890?")
+_ADULT_YEARS: Final = 18
+_EVIDENCE: Final = {
+    "middle name": "different middle names",
+    "suffix": "different suffixes",
+    "identity number": "different identity numbers",
+}
+"""The facts by which an administrator tells persons apart. Declined proposals have stored these words, so they cannot change."""
 
 
 class Number(NamedTuple):
@@ -70,9 +79,28 @@ class Entry(NamedTuple):
 
     @property
     def ids(self) -> tuple[str, ...]:
-        """Return all ids that the patient of this record can have been given: by ZIP code, by traits, and by both."""
-        key = self.key
-        return key + part_of(key, self.zip), self.traits.id_under(key), self.traits.id_under(key, self.zip)
+        """Return all ids that the patient of this record can have been given: by ZIP code, by traits, by both, and by home."""
+        key, traits = self.key, self.traits
+        return key + part_of(key, self.zip), traits.id_under(key), traits.id_under(key, self.zip), self.id_by_home
+
+    @property
+    def id_by_home(self) -> str:
+        """Return the id of a patient who has a namesake with the same traits."""
+        home = street_in(self.original("PAT12")), phone_in(self.original("PAT17"))
+        return self.key + part_of(self.key, self.zip, self.traits.id_under(self.key), *home)
+
+    @property
+    def form(self) -> Form:
+        """Return the patient of this record as the model compares it."""
+        last_name, first_name, born_on, sex = self.row[6:10]
+        return form_of_names(last_name, first_name, born_on, sex, self.zip, self.key)._replace(
+            middle=self.traits.middle,
+            numbers=self.traits.numbers,
+            generation=self.traits.generation,
+            street=street_in(self.original("PAT12")),
+            phone=phone_in(self.original("PAT17")),
+            is_child=self.row["filled_on"] < f"{int(born_on[:4]) + _ADULT_YEARS}{born_on[4:]}",
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +154,11 @@ def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
     return {one.original: one for one in entries}.values()
 
 
+def forms_in(entries: Iterable[Entry]) -> set[Form]:
+    """Return the different forms in which these records have their patient."""
+    return {entry.form for entry in differing(entries)}
+
+
 def animal_in(species: str, original: Original) -> str | None:
     """Return the name of the animal in a record, which may be empty; None if the patient is a person."""
     return animal_named(species, original("PAT23"))
@@ -162,57 +195,82 @@ def _numbers(dispenser: str, issuer: str, kind: str, text: str) -> tuple[Number,
     return (Number(kind, dispenser if kind == _OF_A_PHARMACY else issuer.upper(), text),)
 
 
-def is_other_middle_name(one: Sequence[str], other: Sequence[str]) -> bool:
-    """Tell whether two middle names contradict each other. A missing name, an initial or one of two names does not."""
-    fewer, more = sorted((one, other), key=len)
-    if "".join(one) == "".join(other):
-        return False
-    return not all(any(word in (whole, whole[0]) or whole == word[0] for whole in more) for word in fewer)
-
-
-def contradictions(one: Traits, other: Traits) -> set[str]:
-    """Return the facts that cannot be those of one person."""
-    found = {"different middle names"} if is_other_middle_name(one.middle, other.middle) else set()
-    if one.generation and other.generation and one.generation != other.generation:
-        found.add("different suffixes")
-    others = set(other.numbers) - set(one.numbers)
-    if any(mine[:2] == theirs[:2] for mine in set(one.numbers) - set(other.numbers) for theirs in others):
-        found.add("different identity numbers")
-    return found
-
-
 def evidence_of_namesakes(entries: Collection[Entry]) -> set[str]:
-    """Return why these records are not those of one person. The texts name nobody, and change if another person appears."""
-    written = {one.traits for one in entries if one.traits.animal is None}
-    found = {fact for pair in combinations(written, 2) for fact in contradictions(*pair)}
-    persons = len(_persons(written)[0]) if found else 1
+    """Return what these records could be told apart by. The texts name nobody, and change if another person appears."""
+    written = {_form_of_traits(one.traits) for one in entries if one.traits.animal is None}
+    differences = {fact for pair in combinations(written, 2) for fact in compare(*pair, Counts()).differs}
+    found = [text for fact, text in _EVIDENCE.items() if fact in differences]
+    persons = len(_persons(written, _has_other_traits)[0]) if found else 1
     return {f"{fact}: {persons} persons" for fact in found}
 
 
 def namesakes(entries: Sequence[Entry]) -> list[Group]:
-    """Return the records of each person. Records that fit several persons stay apart from all of them."""
-    persons, unclear = _persons({one.traits for one in entries})
-    groups = [Group([one for one in entries if one.traits in person]) for person in persons]
+    """Return the records of each person whom an administrator has told apart. That decision makes even a slip count."""
+    forms = [_form_of_traits(entry.traits) for entry in entries]
+    return _groups(entries, forms, *_persons(set(forms), _has_other_traits))
+
+
+def persons_in(entries: Sequence[Entry], counts: Counts, *, by_home: bool) -> list[Group]:
+    """Return the records of each person by the model. Records that fit several persons stay apart from all of them.
+
+    With ``by_home``, a common name at another address is another person, unless a second fact joins them.
+    """
+
+    @cache
+    def verdict(form: Form, other: Form) -> Verdict:
+        return compare(form, other, counts)
+
+    def are_apart(form: Form, other: Form) -> bool:
+        return verdict(form, other).is_contradicted and verdict(form, other).likeness != "same"
+
+    def are_joined(form: Form, other: Form) -> bool:
+        found = verdict(form, other)
+        return found.likeness == "same" or found.has_second_fact or {"street", "ZIP code"}.isdisjoint(found.differs)
+
+    form_by_text = {entry.original: entry.form for entry in differing(entries)}
+    persons, unclear = _persons(set(form_by_text.values()), are_apart)
+    if by_home:
+        persons = [part for person in persons for part in _connected(person, are_joined)]
+    return _groups(entries, [form_by_text[entry.original] for entry in entries], persons, unclear)
+
+
+def _form_of_traits(traits: Traits) -> Form:
+    return Form(traits.middle, traits.numbers, traits.generation)
+
+
+def _has_other_traits(form: Form, other: Form) -> bool:
+    return not _EVIDENCE.keys().isdisjoint(compare(form, other, Counts()).differs)
+
+
+def _groups(
+    entries: Sequence[Entry], forms: Sequence[Form], persons: Iterable[Collection[Form]], unclear: Collection[Form]
+) -> list[Group]:
+    written = [*zip(entries, forms, strict=True)]
+    groups = [Group([entry for entry, form in written if form in person]) for person in persons]
     apart: dict[tuple[Traits, str], list[Entry]] = defaultdict(list)
-    for one in entries:
-        if one.traits in unclear:
-            apart[one.traits, one.zip].append(one)
+    for entry, form in written:
+        if form in unclear:
+            apart[entry.traits, entry.zip].append(entry)
     return groups + [Group(found, is_unclear=True) for found in apart.values()]
 
 
-def _persons(written: Iterable[Traits]) -> tuple[list[list[Traits]], set[Traits]]:
-    """Return the traits of each person, and those that fit several. The most complete ones are placed first."""
+def _persons(written: Iterable[Form], are_apart: Callable[[Form, Form], bool]) -> tuple[list[list[Form]], set[Form]]:
+    """Return the forms of each person, and those that fit several. The most complete ones are placed first."""
     in_order = sorted(written, key=lambda one: (-len(one.numbers), -len("".join(one.middle)), -one.generation, one))
-    persons: list[list[Traits]] = []
+    persons: list[list[Form]] = []
+
+    def fitting_persons(form: Form) -> list[list[Form]]:
+        return [person for person in persons if not any(are_apart(form, other) for other in person)]
+
     rest = []
     for one in in_order:
-        if _fitting(one, persons):
+        if fitting_persons(one):
             rest.append(one)
         else:
             persons.append([one])
     unclear = set()
     for one in rest:
-        fitting = _fitting(one, persons)
+        fitting = fitting_persons(one)
         if len(fitting) > 1:
             fitting = [
                 person for person in fitting if any({*one.numbers} & {*its.numbers} for its in person)
@@ -226,8 +284,13 @@ def _persons(written: Iterable[Traits]) -> tuple[list[list[Traits]], set[Traits]
     return persons, unclear
 
 
-def _fitting(one: Traits, persons: Iterable[list[Traits]]) -> list[list[Traits]]:
-    return [person for person in persons if not any(contradictions(one, other) for other in person)]
+def _connected(forms: Iterable[Form], are_joined: Callable[[Form, Form], bool]) -> list[list[Form]]:
+    """Return the parts between which no two forms are joined."""
+    parts: list[list[Form]] = []
+    for form in forms:
+        joined = [part for part in parts if any(are_joined(form, other) for other in part)]
+        parts = [part for part in parts if part not in joined] + [[form, *(other for part in joined for other in part)]]
+    return parts
 
 
 def by_animal(entries: Iterable[Entry]) -> Mapping[str | None, Sequence[Entry]]:

@@ -1,32 +1,38 @@
 """Say which patients the records under some keys belong to now (rule 82).
 
-Administrators decide first: they merge keys and tell persons apart. Until they do, records that contradict each other are kept
-apart here. So is each animal.
+Administrators decide first: they merge keys and tell persons apart. Until they do, records that the model does not take for one
+person are kept apart here. So is each animal.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.lookup import PatientLookup, concerned_by
+from handlers.patients.model import Counts, Form
 from handlers.patients.namesakes import (
     Entry,
+    Group,
     Traits,
     by_animal,
     differing,
     entries_in,
     evidence_of_namesakes,
-    namesakes,
+    forms_in,
+    persons_in,
 )
+from handlers.patients.rarity import read_counts
 from handlers.patients.unread_records import Unread
 from store.contract import Row, Transaction
 from store.history import fills
 from store.patients import patients, proposals
 from store.reviews.treatments import PatientRecord, RecordKey
+
+_OTHER_HOMES: Final = "different addresses"
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +53,11 @@ class Known:
     def is_animal(self) -> bool:
         """Return whether the patient is an animal."""
         return self.entries[0].traits.animal is not None
+
+    @property
+    def forms(self) -> set[Form]:
+        """Return the forms in which the patient was written."""
+        return forms_in(self.entries)
 
 
 async def known_under(tx: Transaction, keys: Collection[str], unread: Sequence[Row] = ()) -> list[Known]:
@@ -82,37 +93,66 @@ async def _read(tx: Transaction, keys: Collection[str], unread: Sequence[Row]) -
     for one in entries:
         if one.key in wanted and (owner := whose.owner_of_entry(one) if one.key in decided else one.key):
             by_patient[owner].append(one)
-    known = [one for owner, some in by_patient.items() for one in await _separated(tx, owner, some, whose)]
+    counts = Counts()
+    known = [one for owner, some in by_patient.items() for one in await _separated(tx, owner, some, whose, counts)]
     return _Read(known, wanted, {one.key: one.row["patient_born_on"] for one in entries})
 
 
-async def _separated(tx: Transaction, decided_id: str, entries: Sequence[Entry], whose: PatientLookup) -> list[Known]:
+async def _separated(
+    tx: Transaction, decided_id: str, entries: Sequence[Entry], whose: PatientLookup, counts: Counts
+) -> list[Known]:
     """Return the patients who stand under one id."""
     whole = Known(decided_id, decided_id, entries, decided_id in whose.unclear)
-    if all(one.traits == entries[0].traits for one in entries) and not entries[0].traits.animal:
+    written = {(one.traits, one.zip, one.original("PAT12")) for one in differing(entries)}
+    if len(written) == 1 and not entries[0].traits.animal:
         return [whole]
     key, kinds = decided_id[:KEY_DIGITS], by_animal(entries)
+    if [*kinds] == [""]:
+        return [whole]
     found = [Known(some[0].traits.id_under(key), decided_id, some) for name, some in kinds.items() if name is not None]
     people = kinds.get(None, ())
+    await read_counts(tx, forms_in(people), counts)
+    by_home = decided_id not in whose.patients  # no administrator has decided on it
     merged: dict[str, list[Entry]] = defaultdict(list)
     for one in people:  # an administrator who merges two ids has seen how they differ
         merged[whose.id_of_entry(one)].append(one)
-    evidence = {fact for some in merged.values() for fact in evidence_of_namesakes(some)}
-    if evidence and not await _is_one_person(tx, decided_id, evidence):
-        for group in namesakes(people):
-            first = group.entries[0]
-            patient_id = first.traits.id_under(key, first.zip if group.is_unclear else "")
+    evidence: set[str] = set()
+    for some in merged.values():
+        if (number := len(persons_in(some, counts, by_home=by_home))) > 1:
+            evidence |= evidence_of_namesakes(some) or {f"{_OTHER_HOMES}: {number} persons"}
+    if evidence and not await _is_declared_one(tx, decided_id, evidence):
+        groups = persons_in(people, counts, by_home=by_home)
+        for group, patient_id in zip(groups, _ids_of(groups, key), strict=True):
             found.append(Known(patient_id, decided_id, group.entries, group.is_unclear, evidence))
     elif people:  # animals stand under a person's key only until an upgraded store has moved them
         found.append(Known(Traits().id_under(key), decided_id, people) if found else whole)
     return found
 
 
-async def _is_one_person(tx: Transaction, patient_id: str, evidence: Set[str]) -> bool:
-    """Tell whether an administrator saw this evidence, and declined to tell the persons apart or joined them again."""
+def _ids_of(groups: Sequence[Group], key: str) -> list[str]:
+    """Return the id of each namesake: by the traits of the first record, or by its home if another has the same."""
+    firsts = [group.entries[0] for group in groups]
+    ids = [
+        first.traits.id_under(key, first.zip if group.is_unclear else "")
+        for first, group in zip(firsts, groups, strict=True)
+    ]
+    uses = Counter(ids)
+    return [
+        patient_id if uses[patient_id] == 1 else first.id_by_home for patient_id, first in zip(ids, firsts, strict=True)
+    ]
+
+
+async def _is_declared_one(tx: Transaction, patient_id: str, evidence: Set[str]) -> bool:
+    """Tell whether an administrator saw this evidence, and declined to tell the persons apart or joined them again.
+
+    Any such decision showed the addresses, also if they were not its evidence.
+    """
+    is_about_homes = all(fact.startswith(_OTHER_HOMES) for fact in evidence)
     return any(
-        one.state in ("declined", "told_apart") and evidence <= set(one.evidence)
+        evidence <= set(one.evidence)
+        or (is_about_homes and not any(fact.startswith(_OTHER_HOMES) for fact in one.evidence))
         for one in await proposals.between(tx, [patient_id], [""])
+        if one.state in ("declined", "told_apart")
     )
 
 

@@ -6,23 +6,33 @@ A search creates nobody and merges nobody.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from typing import Final
 
-from handlers.patients.birth_dates import differ_in_birth_date, has_same_name, keys_to_compare
+from handlers.patients.birth_dates import has_same_name, keys_to_compare
 from handlers.patients.by_sound import sound_number
 from handlers.patients.clues import clues_of
+from handlers.patients.forms import form_of_identity, form_of_names
 from handlers.patients.keys import KEY_DIGITS, Person, part_of, short_zip
 from handlers.patients.matching import (
     POINTS_MIN,
     Names,
     Wanted,
+    animal_points,
     is_exact,
     is_similar_name,
-    may_be_related,
-    points,
-    street_of,
+)
+from handlers.patients.model import (
+    LISTED_BITS,
+    Counts,
+    Form,
+    Likeness,
+    Verdict,
+    best_of,
+    compare,
+    is_other_middle_name,
+    may_reach,
 )
 from handlers.patients.names import generation_of, repaired, sounds_of
 from handlers.patients.namesakes import (
@@ -30,11 +40,11 @@ from handlers.patients.namesakes import (
     animal_in,
     differing,
     entries_in,
-    evidence_of_namesakes,
-    is_other_middle_name,
+    forms_in,
     middle_words,
 )
 from handlers.patients.persons import Known, entries_of, known_with
+from handlers.patients.rarity import read_counts
 from handlers.patients.unread_records import Unread
 from handlers.patients.written_forms import identity_in, identity_of
 from messages.history import Animal, Criteria
@@ -46,11 +56,16 @@ from store.patients.identities import Identity
 LISTED_MAX: Final = 10
 _KEYS_MAX: Final = 2 * LISTED_MAX
 """The records of so many keys are read at once, the most similar first."""
+_MIDDLE_NAME_BITS: Final = 5
+"""So much can a typed middle name add, which the index does not have."""
 
 
 @dataclass(frozen=True, slots=True)
 class Match:
-    """A patient who may be meant, with the written form that fits best, and the town of the newest fill."""
+    """A patient who may be meant, with the written form that fits best, and the town of the newest fill.
+
+    ``points`` are bits for a person. ``verdict`` says what agrees and what differs.
+    """
 
     patient_id: str
     identity: Identity
@@ -59,6 +74,8 @@ class Match:
     town: str = ""
     middle_name: str = ""
     animal_name: str | None = None
+    likeness: Likeness | None = None
+    verdict: Verdict | None = None
 
     def shown(self, no: int) -> ListedPerson:
         """Return what the user sees of this patient."""
@@ -73,6 +90,9 @@ class Match:
             is_exact=self.is_exact,
             middle_name=self.middle_name,
             animal_name=self.animal_name,
+            likeness=self.likeness,
+            agrees=None if self.verdict is None else self.verdict.agrees,
+            differs=None if self.verdict is None else self.verdict.differs,
         )
 
 
@@ -85,6 +105,7 @@ class Search:
     """The patients whose records were read, by id."""
     _keys: set[str] = field(default_factory=set)
     _unread: Unread = field(init=False)
+    _counts: Counts = field(default_factory=Counts)
     _forms: dict[tuple[str, bool], set[Identity]] = field(default_factory=dict)
     _alike: dict[str, set[Identity]] = field(default_factory=dict)
     """The written forms in the newest records, by the sound of their names."""
@@ -115,19 +136,60 @@ class Search:
 
     async def persons(self, criteria: Criteria) -> list[Match]:
         """Return the persons who fit, the exact ones first, then the most similar."""
-        wanted = _wanted(criteria)
+        wanted, middle = _wanted(criteria), middle_words(criteria.middle_name or "")
+        typed = form_of_names(criteria.last_name, criteria.first_name, wanted.born_on, wanted.gender, wanted.zip)
+        typed = typed._replace(middle=middle, generation=generation_of(criteria.last_name))
         forms = await self._candidates(criteria.last_name, criteria.first_name, wanted.born_on, wanted.zip)
-        scored = [(is_exact(wanted, one), points(wanted, one), one) for one in forms]
-        await self._read(one.patient_key for exact, score, one in _best(scored) if exact or score >= POINTS_MIN)
-        middle, found = middle_words(criteria.middle_name or ""), []
-        for one in self.known.values():
-            written = _forms_of(one.entries)
-            exact, score, form = max((is_exact(wanted, form), points(wanted, form), form) for form in written)
-            if not one.is_animal and (exact or score >= POINTS_MIN):
+        await read_counts(self.tx, [typed], self._counts)
+        scored = [
+            (is_exact(wanted, one), compare(typed, form_of_identity(one), self._counts).stranger, one) for one in forms
+        ]
+        bits_min = LISTED_BITS - (_MIDDLE_NAME_BITS if middle else 0)
+        await self._read(one.patient_key for exact, score, one in _best(scored) if exact or score >= bits_min)
+        people = [one for one in self.known.values() if not one.is_animal]
+        await self._read_names(people)
+        found = []
+        for one in people:
+            written = {entry.form: identity_in(entry.row, entry.key) for entry in differing(one.entries)}
+            verdict = max(
+                (compare(typed, form, self._counts) for form in written),
+                key=lambda verdict: (is_exact(wanted, written[verdict.forms[1]]), verdict.stranger, verdict.forms),
+            )
+            identity = written[verdict.forms[1]]
+            if (exact := is_exact(wanted, identity)) or verdict.stranger >= LISTED_BITS:
                 had_zip = not wanted.zip or any(wanted.zip == form.zip for form in written)
-                found.append(_match(one, form, score, is_exact=exact and had_zip and _may_have(middle, one)))
+                match = _match(one, identity, verdict.stranger, is_exact=exact and had_zip and _may_have(middle, one))
+                found.append(replace(match, verdict=verdict))
         found += await self._merged_with([(score, one) for exact, score, one in scored if exact], found)
         return _in_order(found)
+
+    async def _read_names(self, people: Iterable[Known]) -> None:
+        """Read how common the names of these people are. A search compares no street or phone."""
+        forms = (form._replace(street="", phone="") for person in people for form in person.forms)
+        await read_counts(self.tx, forms, self._counts)
+
+    async def with_differences(self, listed: Sequence[Match]) -> list[Match]:
+        """Return a list in which each person is compared with the most alike other one. The rest keep the comparison as typed.
+
+        Two namesakes fit the typed facts equally well. What helps the user is how they differ from each other.
+        """
+        people = (self.known[match.patient_id] for match in listed)
+        forms = {person.patient_id: person.forms for person in people if not person.is_animal}
+        if len(forms) < 2:
+            return [*listed]
+        await read_counts(self.tx, (form for some in forms.values() for form in some), self._counts)
+        compared = []
+        for match in listed:
+            own = forms.get(match.patient_id)
+            others = {patient_id: some for patient_id, some in forms.items() if own and some is not own}
+            verdicts = {patient_id: best_of(own or (), some, self._counts) for patient_id, some in others.items()}
+            nearest = max(verdicts, key=lambda patient_id: verdicts[patient_id].rank, default=None)
+            if nearest is None or verdicts[nearest].likeness == "none":
+                compared.append(match)
+            else:
+                likeness = await self._likeness(verdicts[nearest], self.known[match.patient_id], [self.known[nearest]])
+                compared.append(replace(match, likeness=likeness, verdict=verdicts[nearest]))
+        return compared
 
     async def _merged_with(self, forms: Sequence[tuple[float, Identity]], found: Sequence[Match]) -> list[Match]:
         """Return the patients who were merged with these written forms, if those have no fills of their own anymore."""
@@ -149,13 +211,13 @@ class Search:
         asked = [(name, day) for name in filter(None, (owner.first_name, animal.name)) for day in sorted(days)]
         wanted = [Wanted(Names.written(owner.last_name, name), day) for name, day in asked]
         forms = {one for name, day in asked for one in await self._candidates(owner.last_name, name, day, animals=True)}
-        scored = [(False, max(points(one, form) for one in wanted), form) for form in forms]
+        scored = [(False, max(animal_points(one, form) for one in wanted), form) for form in forms]
         await self._read(one.patient_key for _, score, one in _best(scored) if score >= POINTS_MIN)
         found = []
         for one in (one for one in self.known.values() if one.is_animal):
             name = one.entries[0].traits.animal
             exact, score, form = max(
-                (is_exact(each, written), points(each, written), form)
+                (is_exact(each, written), animal_points(each, written), form)
                 for form in _forms_of(one.entries)
                 for written in (form, form._replace(first_name=name or form.first_name))
                 for each in wanted
@@ -166,32 +228,75 @@ class Search:
         return _in_order(found)
 
     async def beside(self, people: Collection[str], born_on: Iterable[str] = ()) -> list[Match]:
-        """Return who may be one of these patients under another id, judged by their own records (rule 85)."""
+        """Return who may be one of these patients under another id, judged by their own records (rule 85). Weak ones are last."""
         await self._unread.read(born_on)
         await self._read(one[:KEY_DIGITS] for one in people)
         own = entries_of(people, [*self.known.values()])
-        forms, records, marks = _forms_of(own), {one.record for one in own}, _marks(own)
-        are_animals = any(one.traits.animal is not None for one in own)
-        decided = {one.decided_id for one in self.known.values() if one.entries[0].record in records}
-        proposed = await proposals.proposed_with(self.tx, decided)
+        if not own:
+            return []
+        records = {one.record for one in own}
+        selves = [one for one in self.known.values() if any(entry.record in records for entry in one.entries)]
+        proposed = await proposals.proposed_with(self.tx, {one.decided_id for one in selves})
         await self._read(one[:KEY_DIGITS] for one in proposed)
-        await self._read_related(forms, marks, animals=are_animals)
-        if not are_animals:
-            await self._read_other_birth_dates(own)
-        wanted = [Wanted(Names.written(one.last_name, one.first_name), one.born_on, "", one.zip) for one in forms]
-        keys, found = {one.key for one in own}, []
-        for one in self.known.values():
-            if one.is_animal != are_animals or one.entries[0].record in records or not wanted:
-                continue
-            score, form = max((points(each, form), form) for form in _forms_of(one.entries) for each in wanted)
-            if one.is_animal:
-                is_linked = score >= POINTS_MIN and any(_may_be_one_animal(one.entries[0], other) for other in own)
+        if any(one.traits.animal is not None for one in own):
+            return await self._animals_beside(own)
+        forms = forms_in(own)
+        await self._read_related(own, forms)
+        await self._read_other_birth_dates(own)
+        others = [
+            (one, unreleased)
+            for one in self.known.values()
+            if not one.is_animal and (unreleased := [entry for entry in one.entries if entry.record not in records])
+        ]
+        if others:
+            await read_counts(self.tx, forms_in([*own, *(entry for _, some in others for entry in some)]), self._counts)
+        found = []
+        for one, entries in others:
+            written = {entry.form: entry for entry in differing(entries)}
+            verdict = best_of(forms, written, self._counts)
+            if verdict.likeness != "none" or one.decided_id in proposed:
+                entry = written[verdict.forms[1]]
+                match = _match(one, identity_in(entry.row, entry.key), verdict.bits, is_exact=False)
+                found.append(replace(match, likeness=await self._likeness(verdict, one, selves), verdict=verdict))
+        return sorted(found, key=lambda match: (match.likeness == "weak", -match.points, match.patient_id))
+
+    async def _likeness(self, verdict: Verdict, person: Known, others: Iterable[Known]) -> Likeness:
+        """Return how a person is named beside some others. What people have decided or seen beats the model."""
+        likeness: Likeness = "weak"
+        for other in others:
+            if person.decided_id == other.decided_id:
+                stored: Sequence[proposals.Proposal] = ()
+            elif person.decided_id[:KEY_DIGITS] == other.decided_id[:KEY_DIGITS]:  # told apart
+                has_moved = verdict.has_second_fact and "ZIP code" in verdict.differs
+                if not (person.is_unclear or other.is_unclear or has_moved):
+                    continue
+                stored = ()
             else:
-                is_linked = one.decided_id in proposed or form.patient_key in keys or bool(marks & _marks(one.entries))
-                is_linked = is_linked or differ_in_birth_date(own, one.entries)
-            if is_linked or (score >= POINTS_MIN and not one.is_animal):
-                found.append((is_linked, score, _match(one, form, score, is_exact=False)))
-        return [match for *_, match in sorted(found, key=lambda one: one[:2], reverse=True)]
+                stored = await proposals.about(self.tx, person.decided_id, other.decided_id)
+            if stored and all(proposal.state == "declined" for proposal in stored):
+                continue
+            if verdict.is_probable:
+                return verdict.likeness
+            if any(proposal.state == "open" and proposal.is_witnessed for proposal in stored):
+                likeness = "probable"
+        return likeness
+
+    async def _animals_beside(self, own: Sequence[Entry]) -> list[Match]:
+        """Return the animals of a similar name whose owners are similar."""
+        forms, records = _forms_of(own), {one.record for one in own}
+        wanted = [Wanted(Names.written(one.last_name, one.first_name), one.born_on, "", one.zip) for one in forms]
+        near = await self._near(forms, animals=True)
+        scored = [(False, max(animal_points(each, form) for each in wanted), form) for form in near]
+        await self._read(one.patient_key for _, score, one in _best(scored) if score >= POINTS_MIN)
+        found = []
+        for one in self.known.values():
+            if one.is_animal and one.entries[0].record not in records:
+                score, form = max(
+                    (animal_points(each, form), form) for form in _forms_of(one.entries) for each in wanted
+                )
+                if score >= POINTS_MIN and any(_may_be_one_animal(one.entries[0], other) for other in own):
+                    found.append(_match(one, form, score, is_exact=False))
+        return sorted(found, key=lambda match: -match.points)
 
     def all_records_of(self, people: Sequence[str]) -> Sequence[Row] | None:
         """Return all records of these patients, if this search has read them. A report need not read them again."""
@@ -199,20 +304,27 @@ class Search:
             return None
         return [*{one.record: one.row for one in entries_of(people, [*self.known.values()])}.values()]
 
-    def is_one_person(self, found: Sequence[Match]) -> bool:
-        """Tell whether two exact matches differ only in that the records of one lack the sex.
+    def differ_only_in_sex(self, found: Sequence[Match]) -> bool:
+        """Tell whether two exact matches are the same by the model, and have two keys only because one lacks the sex.
 
         They also have a ZIP code in common, and a street, a phone number or an identity number.
         """
         if len(found) != 2 or sum(one.identity.gender in ("F", "M") for one in found) != 1:
             return False
         one, other = (self.known[match.patient_id] for match in found)
+        if any(len(each.patient_id) != KEY_DIGITS or each.is_animal for each in (one, other)):
+            return False
+        verdicts = [compare(form, its, self._counts) for form in one.forms for its in other.forms]
+        same = [verdict for verdict in verdicts if verdict.likeness == "same"]
+        agreeing = {fact for verdict in same for fact in verdict.agrees}
         return (
-            all(len(each.patient_id) == KEY_DIGITS and not each.is_animal for each in (one, other))
-            and not evidence_of_namesakes([*one.entries, *other.entries])
-            and bool({entry.zip for entry in one.entries} & {entry.zip for entry in other.entries})
-            and bool(_marks(one.entries) & _marks(other.entries))
+            all(verdict in same for verdict in verdicts if verdict.is_contradicted)
+            and "ZIP code" in agreeing
+            and not agreeing.isdisjoint({"street", "phone", "identity number"})
         )
+
+    is_one_person = differ_only_in_sex
+    """The released name."""
 
     async def _candidates(
         self, last_name: str, first_name: str, born_on: str, zip_code: str = "", *, animals: bool = False
@@ -243,27 +355,30 @@ class Search:
             self.known |= {one.patient_id: one for one in await known_with(self._unread, new)}
 
     async def _read_other_birth_dates(self, own: Sequence[Entry]) -> None:
-        """Add those who differ only in the birth date. Others of that name are dropped again: a parent would be named too."""
+        """Read the records of those who have the names, and another birth date."""
         unread: set[Identity] = set()
         for form in _forms_of(own):
             unread.update(
                 one for one in await self._unread_alike(form.last_name, form.first_name) if has_same_name(one, form)
             )
         self._unread.note({one.patient_key: one.born_on for one in unread})
-        keys = [key for key in await keys_to_compare(self.tx, own, unread) if key not in self._keys][:_KEYS_MAX]
-        read = await known_with(self._unread, keys)
-        self.known = {one.patient_id: one for one in read if differ_in_birth_date(own, one.entries)} | self.known
+        await self._read(await keys_to_compare(self.tx, own, unread))
 
-    async def _read_related(self, forms: Collection[Identity], marks: set[str], *, animals: bool) -> None:
-        """Read the records of those with the same birth date who have a clue, a name or the ZIP code in common."""
-        scored = []
+    async def _near(self, forms: Iterable[Identity], *, animals: bool) -> set[Identity]:
+        """Return the candidates of these written forms whose records are not read yet."""
+        near = set()
         for one in forms:
             if (one.born_on, animals) not in self._forms:
                 await self._candidates(one.last_name, one.first_name, one.born_on, one.zip, animals=animals)
-            wanted = Wanted(Names.written(one.last_name, one.first_name), one.born_on, "", one.zip)
-            others = (other for other in self._forms[one.born_on, animals] if other.patient_key not in self._keys)
-            scored += [(False, points(wanted, other), other) for other in others if may_be_related(wanted, other)]
-        own_clues = {mark for mark in marks if " " not in mark}
+            near |= self._forms[one.born_on, animals]
+        return {one for one in near if one.patient_key not in self._keys}
+
+    async def _read_related(self, own: Sequence[Entry], forms: Collection[Form]) -> None:
+        """Read the records of those who have a clue in common, or whose entry in the index may lead to a hint."""
+        near = {one: form_of_identity(one) for one in await self._near(_forms_of(own), animals=False)}
+        verdicts = ((one, compare(form, other, self._counts)) for one, other in near.items() for form in forms)
+        scored = [(False, verdict.stranger, one) for one, verdict in verdicts if may_reach(verdict, "weak")]
+        own_clues = {clue for one in differing(own) for clue in clues_of(one)}
         holders = [one.holder for one in await clues.holders(self.tx, own_clues)] if own_clues else []
         new = differing(entries_in(self._unread.rows)) if own_clues else ()
         holders += [one.key for one in new if own_clues & clues_of(one)]
@@ -292,16 +407,6 @@ def _may_have(middle: Sequence[str], one: Known) -> bool:
     written = {entry.traits.middle for entry in one.entries} - {()}
     full = {words for words in written if any(len(word) > 1 for word in words)} or written
     return not one.is_unclear and (not full or not all(is_other_middle_name(middle, words) for words in full))
-
-
-def _marks(entries: Iterable[Entry]) -> set[str]:
-    """Return what two records of one person may have in common besides the names: clues, and the street with the birth date."""
-    marks = set()
-    for one in differing(entries):
-        marks |= clues_of(one)
-        if street := street_of(one.original("PAT12")):
-            marks.add(f"{one.row['patient_born_on']} {one.zip[:3]} {street}")
-    return marks
 
 
 def _may_be_one_animal(one: Entry, other: Entry) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -41,9 +42,21 @@ class Proposal:
         """Return whether it is about two persons in one report."""
         return not self.other_id
 
+    @property
+    def is_witnessed(self) -> bool:
+        """Return whether a prescription or a user's choice speaks for it. Only such evidence has details behind a colon."""
+        return any(":" in fact for fact in self.evidence)
+
 
 async def propose(
-    tx: Transaction, one: str, other: str, evidence: Iterable[str], *, now: datetime, text: str = ""
+    tx: Transaction,
+    one: str,
+    other: str,
+    evidence: Iterable[str],
+    *,
+    now: datetime,
+    text: str = "",
+    bits: int | None = None,
 ) -> None:
     """Store that two patients may be one person, or without ``other`` that one patient may be two.
 
@@ -62,6 +75,8 @@ async def propose(
             "proposals.put", patient_id=pair[0], other_id=pair[1], evidence=json.dumps(sorted(seen | new)), text=text,
             found_at=as_text(now),
         )  # fmt: skip
+        if bits is not None:
+            await tx.run("proposals.weigh", patient_id=pair[0], other_id=pair[1], bits=bits, is_first=int(not known))
 
 
 async def between(tx: Transaction, keys: Iterable[str], others: Collection[str]) -> Sequence[Proposal]:
@@ -74,11 +89,25 @@ async def between(tx: Transaction, keys: Iterable[str], others: Collection[str])
     ]
 
 
+async def about(tx: Transaction, patient_id: str, other_id: str) -> Sequence[Proposal]:
+    """Return all proposals about two present patients, also those from before a merge."""
+    keys = await patients.keys_of(tx, [patient_id, other_id])
+    return await between(tx, keys[patient_id], keys[other_id])
+
+
 async def proposed_with(tx: Transaction, patient_ids: Collection[str]) -> set[str]:
     """Return the patients whose merging with one of these is proposed and not decided."""
     rows = await tx.rows("proposals.open_with", patient_ids=json.dumps(sorted(patient_ids)))
     named = {one for row in rows for one in row}
     return (await patients.with_current_patients(tx, named) if named else named).difference(patient_ids)
+
+
+async def open_pairs(tx: Transaction, patient_ids: Collection[str]) -> set[tuple[str, str]]:
+    """Return the present ids of both patients of each open proposal to merge one of these."""
+    rows = await tx.rows("proposals.open_with", patient_ids=json.dumps(sorted(patient_ids)))
+    present = {named: await patients.patient_of(tx, named) for named in {named for row in rows for named in row}}
+    pairs = {(present[row["patient_id"]], present[row["other_id"]]) for row in rows}
+    return {pair for pair in pairs if pair[0] != pair[1]}
 
 
 async def get(tx: Transaction, no: int) -> Proposal | None:
@@ -90,6 +119,15 @@ async def get(tx: Transaction, no: int) -> Proposal | None:
 async def listed(tx: Transaction, state: State, *, before: int, most: int) -> Sequence[Proposal]:
     """Return proposals in a state, newest first."""
     return [_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=most)]
+
+
+async def ranked(tx: Transaction, state: State, *, before: int, limit: int) -> Sequence[Proposal]:
+    """Return proposals like ``listed``, but open ones with the most bits first. ``before`` is the last one of the page before."""
+    if state != "open":
+        return await listed(tx, state, before=before, most=limit)
+    last = await tx.row("proposals.bits", no=before)
+    rows = await tx.rows("proposals.ranked", bits=last["bits"] if last else sys.maxsize, before=before, limit=limit)
+    return [_proposal(row) for row in rows]
 
 
 async def merges_of(tx: Transaction, key: str) -> Sequence[int]:

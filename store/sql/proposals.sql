@@ -5,6 +5,10 @@ VALUES (:patient_id, :other_id, :evidence, :text, 'open', :found_at)
 ON CONFLICT (patient_id, other_id) DO UPDATE SET evidence = excluded.evidence, text = excluded.text, state = 'open',
     found_at = CASE WHEN patient_proposals.state = 'open' THEN patient_proposals.found_at ELSE excluded.found_at END
 
+-- name: weigh
+-- A proposal has the bits of its best evidence.
+UPDATE patient_proposals SET bits = :bits WHERE patient_id = :patient_id AND other_id = :other_id AND (bits < :bits OR :is_first = 1)
+
 -- name: put_merged
 -- An administrator merged two patients, with or without a proposal.
 INSERT INTO patient_proposals (patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq)
@@ -63,6 +67,13 @@ FROM patient_proposals WHERE no = :no
 -- name: listed
 SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
 FROM patient_proposals WHERE state = :state AND no < :before ORDER BY no DESC LIMIT :most
+
+-- name: bits
+SELECT bits FROM patient_proposals WHERE no = :no
+
+-- name: ranked
+SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
+FROM patient_proposals WHERE state = 'open' AND (bits, no) < (:bits, :before) ORDER BY bits DESC, no DESC LIMIT :limit
 
 -- name: counts
 -- How many proposals to merge wait, and how many of them are new.

@@ -121,7 +121,6 @@ async def test_a_placeholder_or_the_patients_name_is_no_animal(clinic, text):
     [
         ("Quince", licensed(301), {}),
         ("Medlar", licensed(302), STAMFORD | {"phone": None}),
-        ("Rowan", {"phone": "8605550303"}, {}),
     ],
 )
 async def test_the_same_person_under_another_birth_date_is_named_and_can_be_added(clinic, last_name, first, second):
@@ -130,6 +129,15 @@ async def test_the_same_person_under_another_birth_date_is_named_and_can_be_adde
     answer = await clinic.ask()
     assert_no_all_clear(answer.report)
     (similar,) = answer.report.patient.similar
+    assert assessed(await clinic.choose(answer, similar), MME) == ("reached", LOW + HIGH)
+
+
+async def test_another_generation_at_one_home_is_a_weak_hint_and_can_be_added(clinic):
+    clinic.meet("Iris", "Rowan", phone="8605550303")
+    await two_records(clinic, **OTHER_DAY)
+    answer = await clinic.ask()
+    (similar,) = answer.report.patient.similar
+    assert (similar.likeness, similar.differs, answer.report.cautions) == ("weak", ("birth date",), ())
     assert assessed(await clinic.choose(answer, similar), MME) == ("reached", LOW + HIGH)
 
 

@@ -53,7 +53,7 @@ async def test_namesakes_in_two_towns_stay_apart(clinic):
 
 async def test_namesakes_with_two_licenses_are_a_choice(clinic):
     clinic.meet("James", "Yarrow", gender="M", **licensed(120))
-    await two_records(clinic, **STAMFORD, **licensed(121))
+    await two_records(clinic, **STAMFORD, **licensed(987))
     answer = await clinic.ask()
     assert sorted(one.town.title() for one in answer.persons) == ["Hartford", "Stamford"]
 

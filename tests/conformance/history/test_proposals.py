@@ -122,7 +122,7 @@ async def test_rule_117_one_prescription_under_two_persons_is_evidence(office: O
     """They may be a boy and a girl of one family, so nothing else counts."""
     await refill_under(office, "Robin", "Kim", sexes="FM")
     (one,) = await proposals(office)
-    assert one.evidence == ("one prescription: SHARED of pharmacy AB1234563",)
+    assert one.evidence == ("one prescription: SHARED of pharmacy AB1234563", "different first name", "different sex")
 
 
 async def test_rule_117_a_user_who_chooses_two_persons_takes_them_for_one(office: Office) -> None:
@@ -131,7 +131,7 @@ async def test_rule_117_a_user_who_chooses_two_persons_takes_them_for_one(office
     await office.fills("Robert", "Explane", BORN, patient={"zip": "06902", "address": "7 OAK ST"})
     assert await proposals(office) == []
     for user, expected in (("ADA", 1), ("ADA", 0), ("BEN", 1)):
-        answer = await office.ask(user, "Rob", "Example", BORN)
+        answer = await office.ask(user, "Robert", "Exampel", BORN)
         await office.choose(user, answer, 1, 2)
         found = await proposals(office)
         assert len(found) == expected

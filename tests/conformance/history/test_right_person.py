@@ -95,15 +95,15 @@ async def test_an_identity_number_places_a_record_without_a_middle_name(office):
 
 
 @pytest.mark.parametrize("shared", [LICENSE, {"phone": "8605550146"}])
-async def test_rule_85_a_record_under_other_names_is_found_from_the_own_records_and_added(office, shared):
+async def test_rule_85_a_record_under_another_name_is_found_from_the_own_records_and_added(office, shared):
     await office.fills(*MARIA, patient=shared)
-    await office.fills("Jo", "Woodruff", MARIA[2], 2, patient=shared | STAMFORD)
+    await office.fills("Maria", "Woodruff", MARIA[2], 2, patient=shared | STAMFORD)
     await office.fills("Kim", "Stranger", MARIA[2], patient={"address": "9 SAMPLE RD"})
     for _ in ("before the projection has read them", "afterwards"):
         first = await office.ask("ADA", *MARIA, zip="06103")
         assert [one.last_name for one in first.report.patient.similar] == ["WOODRUFF"]
         proposed = await proposals(office)
-    assert len(proposed) == (shared == LICENSE), "twins share a phone"
+    assert len(proposed) == 1
     added = await office.choose("ADA", first, first.report.patient.similar[0].no)
     assert (len(added.report.fills), added.report.patient.similar) == (3, ())
     released = f"SELECT count(DISTINCT patient_id) FROM history_releases WHERE request_id = '{first.request_id}'"
