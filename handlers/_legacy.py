@@ -39,6 +39,7 @@ from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
+from store.operations import unprocessed
 from store.registration.registrations import Registration
 from store.reviews.treatments import RecordKey
 
@@ -161,3 +162,8 @@ def prepare_password(message: AccountPasswordSet, context: PrepareContext) -> Ne
 def make_confirmation_link(_: AccountEmailChangeRequested, context: PrepareContext) -> Link:
     """Make the link that confirms the new address."""
     return new_link(context.programme.vault, "/confirm-address")
+
+
+async def with_backlog(tx: Transaction, complete_to: datetime | None) -> datetime | None:
+    """Return from when on records may be missing, or None. A file in the backlog may have further fills."""
+    return min(filter(None, (complete_to, await unprocessed.oldest_at(tx))), default=None)

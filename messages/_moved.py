@@ -47,6 +47,7 @@ MOVED = {
     "handlers.history.search": "handlers.patients.search",
     "handlers.kept_bodies": "handlers.secrets.kept_bodies",
     "handlers.links": "handlers.secrets.links",
+    "handlers.history.report:with_backlog": "handlers._legacy",
     "handlers.lists.people:conduct_cases": "handlers.lists.help_desk",
     "handlers.lists.people:delegates": "handlers.lists.delegates",
     "handlers.lists.people:open_tickets": "handlers.lists.help_desk",

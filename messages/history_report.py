@@ -107,9 +107,9 @@ class Fill(Shown):
     ``not_reportable``, ``exempt`` and ``imported``. An imported fill may also have ``written_on_unknown`` (``written_on`` is then
     the day filled). With the mark ``days_supply_unknown``, ``days_supply`` is 0 and ``ends_on`` is only the first day: the supply
     may still run. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be
-    of any class. ``mg_per_day`` is the dose of buprenorphine, and of methadone with the mark ``treatment_program``; neither has MME.
+    of any class. ``mg_per_day`` is the dose of buprenorphine, and of methadone with the mark ``treatment_program``.
 
-    ``days_early`` is what was left of the supply before as it was dispensed, and ``days_saved`` what early fills have added up to.
+    ``days_early`` is what was left of the supply before as dispensed, and ``days_saved`` what early fills have added up to.
     A fill with the mark ``possible_duplicate`` may be the fill ``same_as``, reported again; the pair counts once. With the mark
     ``days_supply_doubted``, the daily dose may be higher than shown.
     """

@@ -8,7 +8,7 @@ from typing import Final
 
 from handlers.history.supplies import Dispensed, Dispensings
 from handlers.patients.namesakes import stray_animal_in
-from handlers.reviews.assessment import Assessed, Span
+from handlers.reviews.assessment import Assessed, Span, lacks_dose
 from messages.history_report import Caution, Fill, HistoryReport, Similar
 from store.reviews.treatments import RecordKey
 
@@ -29,6 +29,12 @@ _ANIMAL: Final = Caution(
     code="animal",
     text="This patient is an animal. Daily MME and opioid with benzodiazepine apply to people and were not assessed.",
 )
+_OF_MARKS: Final = {
+    "possible_duplicate": "One fill may be reported twice: see {fills}. "
+    "Such a pair counts once, at the higher dose. Ask the pharmacy.",
+    "days_supply_doubted": "The days' supply in {fills} is hardly possible. "
+    "The daily dose may be higher than shown. Ask the pharmacy.",
+}
 
 
 def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ...]:
@@ -37,6 +43,9 @@ def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ..
     if unknown := tuple(one.no for one in fills if one.is_unknown):
         text = f"Unknown drug in {_fills(unknown)}. It may be an opioid or any other controlled drug. Ask the pharmacy."
         found.insert(0, Caution(code="unknown_drug", text=text, fills=unknown))
+    for mark, text in _OF_MARKS.items():
+        if marked := tuple(fill.no for fill in fills if mark in fill.marks):
+            found.append(Caution(code=mark, text=text.format(fills=_fills(marked)), fills=marked))
     return tuple(found)
 
 
@@ -66,7 +75,8 @@ def about_switch(first_day: date, today: date) -> tuple[Caution, ...]:
 
 def about_missing(read: Dispensings, similar: Sequence[Similar]) -> list[Caution]:
     """Return the reasons why a patient may have fills that the report lacks."""
-    reasons = (_SIMILAR, bool(similar)), (_PENDING, read.complete_to is not None), (_EARLIER, read.earlier is None)
+    is_split = any(person.likeness != "weak" for person in similar)
+    reasons = (_SIMILAR, is_split), (_PENDING, read.complete_to is not None), (_EARLIER, read.earlier is None)
     return [caution for caution, applies in reasons if applies]
 
 
@@ -81,7 +91,13 @@ def about_patient(
 ) -> tuple[Caution, ...]:
     """Return all cautions for a reader who gets indicators."""
     found = [one for one in report.cautions if one not in missing]
-    unsure = {supply.key: supply for one in assessed for supply in one.unassessed if not supply.is_unknown}
+    told = {no for caution in found for no in caution.fills if caution.code in _OF_MARKS}
+    unsure = {
+        supply.key: supply
+        for one in assessed
+        for supply in one.unassessed
+        if not supply.is_unknown and (numbers.get(supply.key) not in told or lacks_dose(supply))
+    }
     if unsure:
         fills = tuple(sorted(numbers[key] for key in unsure if key in numbers))
         has_overlap = any(one.rule == "opioid_with_benzodiazepine" and one.unassessed for one in assessed)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final, TypeVar
 
-from handlers.history import cautions
+from handlers.history import cautions, facts
+from handlers.history.completeness import Completeness, completeness
 from handlers.history.fills import fill_of, is_for_animal
 from handlers.history.indicators import assessment_of, indicators_in, report_policy, thresholds_of
 from handlers.history.oversight import posted_alerts, who_looked
@@ -20,13 +21,14 @@ from handlers.history.people import (
     with_duties,
 )
 from handlers.history.supplies import Dispensed, Dispensings, dispensed_to, shown_to
+from handlers.patients.keys import Person
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Assessed, Span, assess
+from handlers.reviews.clinical_alerts import levels_of
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history import Criteria, Period
 from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
 from store.contract import Row, Transaction
-from store.operations import unprocessed
 
 Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
 
@@ -92,6 +94,8 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     period, today = request.period, policy.local_date(now)
     is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
     read = await _dispensed(tx, request, policy, today)
+    known = await completeness(tx, read.complete_to, now)
+    read = replace(read, complete_to=known.missing_from)
     supplies = [one.supply for one in (*read.supplies, *(read.earlier or ()))]
     is_animal = any(map(is_for_animal, (*read.supplies[:1], *(read.earlier or ())[:1])))
     missing = cautions.about_missing(read, request.similar) if is_clinical else []
@@ -100,7 +104,7 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     assessed = [assess(rule, supplies, span, limits, is_whole=not missing) for rule in rules if is_clinical]
     found = _listed(read, span, assessed)
     found.sort(key=lambda one: one.supply.ends_on < today)  # what the patient still has comes first, then the newest
-    report = await _report_of(tx, request, found, policy, now=now, complete_to=read.complete_to)
+    report = await _report_of(tx, request, found, policy, now=now, known=known)
     newest = max(found, key=lambda one: one.record.filled_on, default=None)
     similar = request.similar if is_clinical else None
     shown: dict[str, object] = {
@@ -122,6 +126,11 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
         if not is_animal:
             amounts = _amounts(request, supplies, assessed, today, is_whole=not missing)
             shown["summary"] = report.summary.model_copy(update=amounts)
+            stated = facts.facts_of(found, report.fills, span)
+            stated += facts.about_dose([*levels_of("daily_mme", supplies, limits)], span, limits.alert_daily_mme)
+            if request.audience == "treating":
+                stated += await facts.about_animals(tx, _owner(request, found), span)
+            shown["facts"] = tuple(stated)
     if is_patient or request.audience == "administrator":
         shown["access"] = await who_looked(tx, request.people, policy, is_for_patient=is_patient)
     if request.audience == "administrator":
@@ -148,12 +157,15 @@ async def _dispensed(tx: Transaction, request: ReportRequest, policy: Policy, to
         barred = await treatment_programmes(tx, found)
         found = [one for one in found if one.record.dispenser not in barred]
     earlier = read.earlier and shown_to(read.earlier, is_administrator=is_administrator)
-    return Dispensings(found, await with_backlog(tx, read.complete_to), earlier)
+    return Dispensings(found, read.complete_to, earlier)
 
 
-async def with_backlog(tx: Transaction, complete_to: datetime | None) -> datetime | None:
-    """Return from when on records may be missing, or None. A file in the backlog may have further fills."""
-    return min(filter(None, (complete_to, await unprocessed.oldest_at(tx))), default=None)
+def _owner(request: ReportRequest, found: Sequence[Dispensed]) -> set[Person]:
+    """Return the written forms of the patient. Without a fill in the period, the user has typed the only one."""
+    forms = {Person(*dispensed.row[6:12]) for dispensed in found}
+    if forms or (asked := request.criteria) is None:
+        return forms
+    return {Person(asked.last_name, asked.first_name, asked.date_of_birth.isoformat(), "", asked.zip or "")}
 
 
 def _listed(read: Dispensings, span: Span, assessed: Sequence[Assessed]) -> list[Dispensed]:
@@ -172,7 +184,7 @@ async def list_fills(
     complete_to: datetime | None = None,
 ) -> HistoryReport:
     """Return a report of these fills in this order, whoever the patients are."""
-    return await _report_of(tx, request, found, policy, now=now, complete_to=await with_backlog(tx, complete_to))
+    return await _report_of(tx, request, found, policy, now=now, known=await completeness(tx, complete_to, now))
 
 
 async def _report_of(
@@ -182,7 +194,7 @@ async def _report_of(
     policy: Policy,
     *,
     now: datetime,
-    complete_to: datetime | None,
+    known: Completeness,
 ) -> HistoryReport:
     is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
     identities = identities_of(sorted(found, key=lambda one: one.record.filled_on, reverse=True))
@@ -193,12 +205,12 @@ async def _report_of(
         fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
         for no, one in enumerate(found, start=1)
     )
-    doubts = cautions.about_fills(fills, is_pending=complete_to is not None) + cautions.about_animals(found)
+    doubts = cautions.about_fills(fills, is_pending=known.is_doubtful) + cautions.about_animals(found)
     doubts += cautions.about_switch(policy.first_day, today)
     return HistoryReport(
         report_id=request.report_id,
         made_at=now.astimezone(policy.zone),
-        complete_to=min(complete_to or now, now).astimezone(policy.zone),
+        complete_to=known.complete_to.astimezone(policy.zone),
         criteria=request.criteria,
         period=request.period,
         made_for=request.made_for,

@@ -10,9 +10,9 @@ from typing import Any, Final
 
 from handlers.context import HandlerContext
 from handlers.history.answers import answer, public_key, sealed_answer
+from handlers.history.completeness import completeness
 from handlers.history.permission import Asker, check_may_ask, check_may_copy
 from handlers.history.release import count_review, keys_without_fills, release, release_again
-from handlers.history.report import with_backlog
 from handlers.outcomes import Done, Refuse
 from handlers.patients.keys import key_and_part
 from handlers.patients.names import all_words
@@ -98,7 +98,7 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
     if not listed and not search.is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
     await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
-    complete_to = await with_backlog(context.tx, search.complete_to)
+    complete_to = (await completeness(context.tx, search.complete_to, context.now)).missing_from
     told: dict[str, Any] = {"complete_to": complete_to.astimezone(context.policy.zone)} if complete_to else {}
     if outcome == "no-data":
         await count_review(context, asker, keys_without_fills(criteria) if animal is None else ())

@@ -61,6 +61,17 @@ async def mark(tx: Transaction, queue: str, read_to: datetime) -> None:
     await tx.run("backlog.mark", queue=queue, read_to=as_text(read_to))
 
 
+async def hold(tx: Transaction, queue: str, now: datetime) -> None:
+    """Store that messages wait in a paused queue. The next ``mark`` ends that."""
+    await tx.run("backlog.hold", queue=queue, read_to=as_text(now))
+
+
+async def waiting(tx: Transaction) -> tuple[datetime | None, bool]:
+    """Return from when on reports may be unprocessed, here or in the broker, and whether a pause holds any back."""
+    ((received_at, read_to, held),) = await tx.rows("backlog.waiting")
+    return moment_or_none(min(filter(None, (received_at, read_to)), default=None)), bool(held)
+
+
 async def marks(tx: Transaction) -> dict[str, datetime]:
     """Return up to which moment each queue has been read. A queue that no worker has emptied yet is missing."""
     return {row["queue"]: as_moment(row["read_to"]) for row in await tx.rows("backlog.marks")}

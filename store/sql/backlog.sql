@@ -90,7 +90,17 @@ UPDATE inbox SET received_at = :received_at WHERE seq = :seq
 
 -- name: mark
 INSERT INTO queue_marks (queue, read_to) VALUES (:queue, :read_to)
-ON CONFLICT (queue) DO UPDATE SET read_to = excluded.read_to
+ON CONFLICT (queue) DO UPDATE SET read_to = excluded.read_to, is_held = 0
+
+-- name: hold
+INSERT INTO queue_marks (queue, read_to, is_held) VALUES (:queue, :read_to, 1)
+ON CONFLICT (queue) DO UPDATE SET is_held = 1
+
+-- name: waiting
+SELECT (SELECT min(received_at) FROM backlog) AS received_at, (SELECT min(read_to) FROM queue_marks) AS read_to,
+    (SELECT count(*) FROM paused p
+     WHERE EXISTS (SELECT 1 FROM queue_marks m WHERE m.queue = p.part AND m.is_held = 1)
+        OR EXISTS (SELECT 1 FROM backlog b WHERE b.queue = p.part)) AS held
 
 -- name: marks
 SELECT queue, read_to FROM queue_marks

@@ -10,11 +10,15 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from aio_pika.abc import AbstractChannel, AbstractConnection
+from aio_pika.exceptions import AMQPError
 
+from messages.errors import BrokerAway, Misconfigured
 from store.operations import unprocessed
 from workers.backlog.backlog_worker import take_turns
 from workers.backlog.reception import Reception
 from workers.backlog.turns import Turns
+from workers.broker.channel import PublishingChannel
+from workers.broker.connection import as_broker_away
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.consuming.quarantine import Delivery
 from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
@@ -64,6 +68,8 @@ class ReportConsumer(QueueConsumer):
         self._read_to: datetime | None = None
         """Everything that reached the queue before this moment is processed or stored."""
         self._marked_at: datetime | None = None
+        self._is_held = False
+        self._paused_line = PublishingChannel(amqp_url, name=f"pmp paused {settings.queue}", confirms=False)
 
     async def run(self) -> None:
         """Consume and process until stopped.
@@ -79,10 +85,15 @@ class ReportConsumer(QueueConsumer):
             parts.append(
                 take_turns(turns, partial(self._take_turn, turns), self._has_work, self._stopping, self._failures)
             )
-        await run_together(*parts)
+        try:
+            await run_together(*parts)
+        finally:
+            await self._paused_line.close()
 
     async def _mark(self) -> int:
         """Store up to when the queue has been read: once a minute, and at once on a new day. Return 0 for the service loop."""
+        if await self._holds_messages():
+            return 0
         read_to, marked_at, processor = self._read_to, self._marked_at, self._reception.processor
         day_of = processor.programme.policy.local_date
         if read_to is not None and (
@@ -91,6 +102,27 @@ class ReportConsumer(QueueConsumer):
             await processor.store.write(lambda tx: unprocessed.mark(tx, self.queue, read_to))
             self._marked_at = read_to
         return 0
+
+    async def _holds_messages(self) -> bool:
+        """Look into a paused queue. If messages wait, store that for the histories. If not, it counts as read."""
+        processor, was_held = self._reception.processor, self._is_held
+        if not self.is_paused:
+            self._is_held = False
+            await self._paused_line.close()
+            return False
+        looked_at = processor.clock()
+        try:
+            with as_broker_away():
+                messages, _ = await self._look(await self._paused_line.open())
+        except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
+            raise BrokerAway(f"RabbitMQ does not tell what waits in {self.queue}: {type(error).__name__}.") from error
+        if not messages:
+            self._read_to = looked_at
+        elif not was_held:
+            await processor.store.write(lambda tx: unprocessed.hold(tx, self.queue, looked_at))
+            self._marked_at = None  # So the next mark, which ends the hold, comes at once.
+        self._is_held = messages > 0
+        return self._is_held
 
     async def _take_turn(self, turns: Turns) -> int:
         """Let the queue be emptied first: another sender's file may be at its end, and parsing would slow down the reading."""

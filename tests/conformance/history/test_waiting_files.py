@@ -1,4 +1,4 @@
-"""Rule 90: Every form of an answer says that received files wait in the backlog. On both stores."""
+"""Rule 90: Every form of an answer says that files wait, if they have waited long or are held by a pause. On both stores."""
 
 from datetime import timedelta
 
@@ -6,11 +6,13 @@ import pytest
 
 from messages.envelope import Envelope
 from store.messaging import backlog
+from store.operations import paused, unprocessed
+from store.operations.audit import Operator
 from tests.helpers.records import NOW
 from workers.history_page.page import answer_page
 from workers.web.fhir.answer import as_parameters
 
-RECEIVED_AT = NOW - timedelta(minutes=3)
+RECEIVED_AT = NOW - timedelta(minutes=31)
 ROBIN = ("Robin", "Alder", "1980-03-04")
 QUESTIONS = {
     "with fills": ("complete", ROBIN, {}),
@@ -28,8 +30,8 @@ async def office(office):
     return office
 
 
-async def let_a_file_wait(store):
-    waiting = backlog.Arrival(Envelope("f-1", "dispensation.file_submitted", "chain", b"TH*"), RECEIVED_AT)
+async def let_a_file_wait(store, received_at=RECEIVED_AT):
+    waiting = backlog.Arrival(Envelope("f-1", "dispensation.file_submitted", "chain", b"TH*"), received_at)
     await store.write(lambda tx: backlog.put_all(tx, "pmp.files", [waiting]))
 
 
@@ -71,3 +73,37 @@ async def test_rule_106_a_search_that_finds_nobody_is_a_review_while_files_wait(
     await let_a_file_wait(office.store)
     await office.ask("ADA", "Sam", "Newman", "1966-06-06", gender="M")
     assert await office.count("reviews") == 1
+
+
+@pytest.mark.parametrize(
+    ("backlog_minutes", "broker_minutes", "is_held", "paused_part", "complete_minutes", "has_caution"),
+    [
+        (None, 1, False, None, 1, False),
+        (3, 1, False, None, 3, False),
+        (30, 1, False, None, 30, False),
+        (None, 31, False, None, 31, True),
+        (None, 1, False, "pmp.files", 1, False),
+        (None, 1, True, "pmp.files", 1, True),
+        (3, 1, False, "pmp.files", 3, True),
+        (3, 1, True, "pmp.ticket", 3, False),
+    ],
+)
+async def test_a_report_is_complete_to_the_oldest_that_waits(
+    office, backlog_minutes, broker_minutes, is_held, paused_part, complete_minutes, has_caution
+):
+    async def arrange(tx):
+        await unprocessed.mark(tx, "pmp.files", NOW - timedelta(minutes=broker_minutes))
+        if is_held:
+            await unprocessed.hold(tx, "pmp.files", NOW)
+        if paused_part:
+            await paused.pause(tx, paused_part, operator=Operator("ops"), why="An incident.", now=NOW)
+
+    await office.store.write(arrange)
+    if backlog_minutes:
+        await let_a_file_wait(office.store, NOW - timedelta(minutes=backlog_minutes))
+    report = (await office.ask("ADA", *ROBIN)).report
+    assert report.complete_to == NOW - timedelta(minutes=complete_minutes)
+    assert [caution.code for caution in report.cautions] == ["records_pending"] * has_caution
+    assert {one.result for one in report.assessments} == {"cannot_tell" if has_caution else "not_reached"}
+    nobody = await office.ask("ADA", "Sam", "Newman", "1966-06-06")
+    assert nobody.complete_to == (report.complete_to if has_caution else None)

@@ -1,0 +1,65 @@
+"""Rule 92: A report states what no indicator covers, and is silent about ordinary treatment."""
+
+import pytest
+
+from tests.clinical import products
+from tests.clinical.clinic import day
+
+
+def stated(report):
+    return {fact.code: fact.text for fact in report.facts}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "code", "text"),
+    [
+        ("ALPRAZOLAM_HALF", "ZOLPIDEM_10", "several_sedatives", "2 sedatives at once: alprazolam and zolpidem"),
+        ("SUBOXONE_8", "OXYCODONE_5", "treatment_with_opioid", "with another opioid: oxycodone"),
+        ("OXYCODONE_5", "GABAPENTIN_300", "opioid_with_gabapentinoid", "oxycodone with gabapentin"),
+        ("TRAMADOL_50", "LYRICA_75", "opioid_with_gabapentinoid", "tramadol with pregabalin"),
+    ],
+)
+@pytest.mark.parametrize(("filled", "when"), [(-5, "today"), (-40, f"last on {day(-11):%B %-d, %Y}")])
+async def test_drugs_that_are_used_together(clinic, first, second, code, text, filled, when):
+    await clinic.fill(getattr(products, first), 30, 30, filled)
+    await clinic.fill(getattr(products, second), 30, 30, filled + 2, prescriber=1)
+    report = await clinic.report()
+    ((fact,), cautions) = report.facts, report.cautions
+    assert (fact.code, fact.fills, cautions) == (code, (1, 2), ())
+    assert fact.text.endswith(f"{text}, {when}.")
+    assert await clinic.alerts() == set()
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "days_later"),
+    [
+        ("ALPRAZOLAM_HALF", "ZOLPIDEM_10", 30),
+        ("ALPRAZOLAM_HALF", "ALPRAZOLAM_HALF", 28),
+        ("SUBOXONE_8", "SUBOXONE_2", 0),
+        ("OXYCODONE_5", "SUBOXONE_8", 30),
+        ("GABAPENTIN_300", "ZOLPIDEM_10", 0),
+    ],
+)
+async def test_ordinary_treatment_has_no_fact(clinic, first, second, days_later):
+    await clinic.fill(getattr(products, first), 30, 30, -40)
+    await clinic.fill(getattr(products, second), 30, 30, -40 + days_later)
+    assert stated(await clinic.report()) == {}
+
+
+@pytest.mark.parametrize(("tablets", "text"), [(49, None), (50, "50 MME a day, today."), (90, None)])
+async def test_fifty_mme_is_stated_below_the_threshold(clinic, tablets, text):
+    await clinic.fill(products.MORPHINE_30, tablets, 30, -5)  # 30 mg for 30 days: one MME a day for each tablet
+    found = stated(await clinic.report()).get("fifty_mme")
+    assert (found and found.partition(" From")[0]) == text
+
+
+async def test_the_fills_of_the_patients_animals_are_counted(clinic):
+    await clinic.fill(products.ZOLPIDEM_10, 30, 30, -5)
+    assert stated(await clinic.report()) == {}
+    for name, sex, on in (("Rex", "M", -3), ("Bella", "F", -4), ("Max", "M", -500)):
+        await clinic.fill(
+            products.TRAMADOL_50, 90, 30, on, patient={"species": "02", "animal_name": name, "gender": sex}
+        )
+    report = await clinic.report()
+    assert "have 2 fills in this period" in stated(report)["animals_have_fills"]
+    assert len(report.fills) == 1
