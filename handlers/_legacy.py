@@ -15,7 +15,6 @@ from handlers.drugs.strengths import STRENGTHS, strengths_of
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import indicators_in, rounded_mme
 from handlers.outcomes import Refuse
-from handlers.patients.birth_dates import _names
 from handlers.patients.clues import Noticed, notice_in, number_clues, phone_of
 from handlers.patients.duplicates import Comparison, writes_of
 from handlers.patients.matching import (
@@ -211,6 +210,10 @@ def evidence(one: Identity, other: Identity, *, is_same_street: bool) -> frozens
 def is_same_street(one: Identity, other: Identity, streets: Set[str], others: Set[str]) -> bool:
     """Return whether two persons have lived in one street. Another town may have a street of this name."""
     return one.zip[:3] == other.zip[:3] and not streets.isdisjoint(others)
+
+
+def _names(one: Identity) -> tuple[str, ...]:
+    return Names.written(one.last_name, one.first_name).both
 
 
 async def find_persons(tx: Transaction, criteria: Criteria, *, is_animal: bool = False) -> list[Match]:

@@ -1,4 +1,4 @@
-"""Find a person under another birth date, by the names with an identity number, or with phone and street (rule 85)."""
+"""Find a person under another birth date, by the names with a ZIP code, an identity number or a phone (rule 85)."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from handlers.patients.clues import clues_of, phone_of
-from handlers.patients.matching import Names
 from handlers.patients.names import sounds_of
 from handlers.patients.namesakes import Entry, differing
 from handlers.patients.written_forms import identity_in
@@ -26,24 +25,20 @@ async def keys_to_compare(tx: Transaction, own: Sequence[Entry], unread: Collect
     ``unread`` has people of these names in the newest records. Their clues are not stored yet, so they come last.
     """
     telling = [one for one in differing(own) if one.traits.numbers or phone_of(one)]
-    forms, found = {identity_in(one.row, one.key) for one in telling}, set[Identity]()
+    forms, found = {identity_in(one.row, one.key) for one in differing(own)}, set[Identity]()
     for form in forms:
-        named = await identities.same_name(tx, form, sounds=sounds_of(form.last_name, form.first_name), most=_FORMS_MAX)
-        found.update(one for one in named if _names(one) == _names(form))
-    found.update(unread if telling else ())
+        sounds = sounds_of(form.last_name, form.first_name)
+        found.update(await identities.same_name(tx, form, sounds=sounds, most=_FORMS_MAX))
+    found.update(unread)
     zips = {one.zip for one in forms}
-    near = {one.patient_key for one in found if one.zip in zips or len(found) <= _FEW}
+    near = {one.patient_key for one in found if one.zip in zips or (telling and len(found) <= _FEW)}
     far = {one.patient_key: one.born_on for one in found if one.patient_key not in near}
     wanted = {clue for born_on in set(far.values()) for one in telling for clue in clues_of(one, born_on)}
     holders = {one.holder for one in await clues.holders(tx, wanted)} if wanted else set()
-    unknown = {one.patient_key for one in unread} & far.keys() - holders
+    unknown = {one.patient_key for one in unread if telling} & far.keys() - holders
     return [*sorted(holders & far.keys()), *sorted(near), *sorted(unknown)]
 
 
 def has_same_name(one: Identity, form: Identity) -> bool:
     """Tell whether ``keys_to_compare`` finds a written form for a patient's form, once the projection has stored it."""
-    return identities.is_namesake(one, form) and _names(one) == _names(form)
-
-
-def _names(one: Identity) -> tuple[str, ...]:
-    return Names.written(one.last_name, one.first_name).both
+    return identities.is_namesake(one, form)

@@ -244,13 +244,14 @@ def may_reach(verdict: Verdict, likeness: Literal["weak", "probable"]) -> bool:
 
 def _names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
     """Return the levels of the last and the first name, and the bits of their rarity. They may be in each other's field."""
+    if form.last > other.last:  # Nobody knows whose names are exchanged, and the order must not decide it.
+        form, other = other, form
     other_last, other_first, bits = other.last, other.first, 0.0
     last, first = _name_level(form.last, other_last), _first_level(form.first, other_first)
-    if (last not in _CLOSE and first not in _CLOSE) or (form.last == other_first != other_last == form.first):
-        crosswise = _crosswise_levels(form, other)
-        if crosswise is not None:
-            if (form.last, form.first) > (other_last, other_first):  # whose fields are right is not known
-                return _names(other, form, counts)
+    is_exchanged = form.last == other_first != other_last == form.first
+    if is_exchanged or (last not in _CLOSE and first not in _CLOSE):
+        crosswise = _name_level(form.last, other_first), _first_level(form.first, other_last)
+        if not _CLOSE.isdisjoint(crosswise):
             (last, first), other_last, other_first, bits = crosswise, other_first, other_last, -2.0
     if last in _CLOSE:
         bits += counts.bits_of_name("last", "".join(form.last), "".join(other_last))
@@ -259,14 +260,6 @@ def _names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
     elif first == "other" and (form.first[0] in other.middle or other.first[0] in form.middle):
         first = "middle"
     return last, first, bits
-
-
-def _crosswise_levels(form: Form, other: Form) -> tuple[str, str] | None:
-    """Return the levels with one person's names exchanged, if a name is close then."""
-    if (form.last, form.first) > (other.last, other.first):
-        form, other = other, form
-    last, first = _name_level(form.last, other.first), _first_level(form.first, other.last)
-    return (last, first) if last in _CLOSE or first in _CLOSE else None
 
 
 def _name_level(words: tuple[str, ...], others: tuple[str, ...]) -> str:
