@@ -22,6 +22,7 @@ def form_of_names(last_name: str, first_name: str, born_on: str, sex: str, zip_c
     return Form((), (), 0, name_words(surname(last_name)), name_words(first_name), born_on, sex, zip_code, key=key)
 
 
+@lru_cache(maxsize=2048)  # A search and its hints have the same candidates.
 def form_of_identity(identity: Identity) -> Form:
     """Return the form of an entry in the index. It lacks what only the records have: middle name, numbers, street and phone."""
     born_on, _, last_name, first_name, sex, zip_code, key = identity

@@ -16,6 +16,7 @@ from jellyfish import damerau_levenshtein_distance, jaro_winkler_similarity
 from nicknames import NickNamer
 
 Likeness = Literal["none", "weak", "probable", "same"]
+_Words = tuple[str, ...]
 _LIKENESSES: Final = ("none", "weak", "probable", "same")
 SAME_BITS: Final = 10
 PROBABLE_BITS: Final = 5
@@ -44,7 +45,6 @@ _FACTS: Final[Mapping[str, Mapping[str, tuple[int, int]]]] = {
     "identity number": {"equal": (18, 7), "child": (18, 3), "slip": (10, 1), "other": (-5, -4), "": (0, 0)},
 }  # fmt: skip
 """The bits of each level, against a stranger and against a relative. The empty level is a missing value."""
-_LAST, _FIRST, _BIRTH, _SEX, _MIDDLE, _SUFFIX, _NUMBER = _FACTS.values()
 _CLOSE: Final = frozenset({"equal", "word", "nickname", "slip"})
 """The levels of a name to which its rarity is added."""
 _AGREEING: Final = frozenset({"equal", "fitting", "child"})
@@ -207,13 +207,16 @@ def compare(form: Form, other: Form, counts: Counts) -> Verdict:
     suffix = "" if form.generation == other.generation else _suffix_level(form, other)
     number = _number_level(form, other) if form.numbers and other.numbers else ""
     home_bits = _home_bits(form, other, counts)
-    stranger, relative = name_bits + home_bits - (log2(counts.patients) if counts.patients > 2**20 else 20), -2
-    for against_stranger, against_relative in (
-        _LAST[last], _FIRST[first], _BIRTH[birth], _SEX[sex], _MIDDLE[middle], _SUFFIX[suffix], _NUMBER[number],
-    ):  # fmt: skip
-        stranger += against_stranger
-        relative += against_relative
-    return Verdict(stranger, relative, (last, first, birth, sex, middle, suffix, number), home_bits, (form, other))
+    weights = _weights(levels := (last, first, birth, sex, middle, suffix, number))
+    start = -log2(counts.patients) if counts.patients > 2**20 else -20
+    return Verdict(start + name_bits + home_bits + weights[0], weights[1] - 2, levels, home_bits, (form, other))
+
+
+@cache
+def _weights(levels: tuple[str, ...]) -> tuple[int, int]:
+    """Return the fixed bits of these levels, against a stranger and against a relative."""
+    weights = [by_level[level] for by_level, level in zip(_FACTS.values(), levels, strict=True)]
+    return sum(stranger for stranger, _ in weights), sum(relative for _, relative in weights)
 
 
 def best_of(forms: Iterable[Form], others: Collection[Form], counts: Counts) -> Verdict:
@@ -246,13 +249,8 @@ def _names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
     """Return the levels of the last and the first name, and the bits of their rarity. They may be in each other's field."""
     if form.last > other.last:  # Nobody knows whose names are exchanged, and the order must not decide it.
         form, other = other, form
-    other_last, other_first, bits = other.last, other.first, 0.0
-    last, first = _name_level(form.last, other_last), _first_level(form.first, other_first)
-    is_exchanged = form.last == other_first != other_last == form.first
-    if is_exchanged or (last not in _CLOSE and first not in _CLOSE):
-        crosswise = _name_level(form.last, other_first), _first_level(form.first, other_last)
-        if not _CLOSE.isdisjoint(crosswise):
-            (last, first), other_last, other_first, bits = crosswise, other_first, other_last, -2.0
+    last, first, is_crosswise = _name_levels(form.last, form.first, other.last, other.first)
+    other_last, other_first, bits = (other.first, other.last, -2.0) if is_crosswise else (other.last, other.first, 0.0)
     if last in _CLOSE:
         bits += counts.bits_of_name("last", "".join(form.last), "".join(other_last))
     if first in _CLOSE:
@@ -260,6 +258,28 @@ def _names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
     elif first == "other" and (form.first[0] in other.middle or other.first[0] in form.middle):
         first = "middle"
     return last, first, bits
+
+
+@lru_cache(maxsize=2048)  # A search and its hints compare the same names.
+def _name_levels(last: _Words, first: _Words, other_last: _Words, other_first: _Words) -> tuple[str, str, bool]:
+    """Return the levels of the last and the first name, and whether they were compared crosswise."""
+    straight = _name_level(last, other_last), _first_level(first, other_first)
+    is_exchanged = last == other_first != other_last == first
+    if is_exchanged or (
+        _CLOSE.isdisjoint(straight) and (_may_be_close(last, other_first) or _may_be_close(first, other_last))
+    ):
+        crosswise = _name_level(last, other_first), _first_level(first, other_last)
+        if not _CLOSE.isdisjoint(crosswise):
+            return *crosswise, True
+    return *straight, False
+
+
+def _may_be_close(words: _Words, others: _Words) -> bool:
+    """Tell cheaply what most strangers fail: a slip leaves the first or the last letter as it is."""
+    if len(words) + len(others) > 2:
+        return True
+    name, other = words[0], others[0]
+    return name[:1] == other[:1] or name[-1:] == other[-1:] or name in _full_names(other) or other in _full_names(name)
 
 
 def _name_level(words: tuple[str, ...], others: tuple[str, ...]) -> str:
@@ -272,9 +292,18 @@ def _name_level(words: tuple[str, ...], others: tuple[str, ...]) -> str:
         return "word"
     if len(name) == 1 or len(other) == 1:
         return "initial" if name[0] == other[0] else "other"
-    similarity = jaro_winkler_similarity(name, other)
-    # Counting slips is slow, and names with only two are never less similar than this.
-    slips = damerau_levenshtein_distance(name, other) if similarity >= 0.7 else None
+    return _spelling_level(name, other)
+
+
+def _spelling_level(name: str, other: str) -> str:
+    # Both measures are slow. Names that are similar, or two slips apart, pass these bounds.
+    letters = set(name)
+    if (
+        len(letters.difference(other)) > max(2, len(name) // 2)
+        or (similarity := jaro_winkler_similarity(name, other)) < 0.7
+    ):
+        return "other"
+    slips = damerau_levenshtein_distance(name, other)
     if slips == 1 and max(len(name), len(other)) >= 4:
         return "slip"
     return "similar" if similarity >= 0.88 or (slips == 2 and min(len(name), len(other)) >= 5) else "other"

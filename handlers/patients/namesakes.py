@@ -13,10 +13,10 @@ from functools import cache, lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from handlers.patients.forms import form_of_names, phone_in, street_in
+from handlers.patients.forms import phone_in, street_in
 from handlers.patients.keys import Person, is_animal, part_of, patient_key, short_zip
 from handlers.patients.model import Counts, Form, Verdict, compare
-from handlers.patients.names import all_words, generation_of, repaired
+from handlers.patients.names import all_words, generation_of, name_words, repaired, surname
 from handlers.patients.originals import Original, patient_text, read_original
 from messages.asap.fields import PLACEHOLDERS, species_of
 from store.contract import Row
@@ -92,15 +92,28 @@ class Entry(NamedTuple):
     @property
     def form(self) -> Form:
         """Return the patient of this record as the model compares it."""
-        last_name, first_name, born_on, sex = self.row[6:10]
-        return form_of_names(last_name, first_name, born_on, sex, self.zip, self.key)._replace(
-            middle=self.traits.middle,
-            numbers=self.traits.numbers,
-            generation=self.traits.generation,
-            street=street_in(self.original("PAT12")),
-            phone=phone_in(self.original("PAT17")),
-            is_child=self.row["filled_on"] < f"{int(born_on[:4]) + _ADULT_YEARS}{born_on[4:]}",
-        )
+        born_on = self.row["patient_born_on"]
+        is_child = self.row["filled_on"] < f"{int(born_on[:4]) + _ADULT_YEARS}{born_on[4:]}"
+        return _form(self.row[6:11], self.key, self.traits, self.original, is_child=is_child)
+
+
+@lru_cache(maxsize=64)  # One request compares its patient several times.
+def _form(columns: tuple[str, ...], key: str, traits: Traits, original: Original, *, is_child: bool) -> Form:
+    last_name, first_name, born_on, sex, zip_code = columns
+    return Form(
+        middle=traits.middle,
+        numbers=traits.numbers,
+        generation=traits.generation,
+        last=name_words(surname(last_name)),
+        first=name_words(first_name),
+        born_on=born_on,
+        sex=sex,
+        zip=short_zip(zip_code),
+        street=street_in(original("PAT12")),
+        phone=phone_in(original("PAT17")),
+        is_child=is_child,
+        key=key,
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,6 +234,8 @@ def persons_in(entries: Sequence[Entry], counts: Counts, *, by_home: bool) -> li
         return compare(form, other, counts)
 
     def are_apart(form: Form, other: Form) -> bool:
+        if (form.middle, form.numbers, form.generation) == (other.middle, other.numbers, other.generation):
+            return False
         return verdict(form, other).is_contradicted and verdict(form, other).likeness != "same"
 
     def are_joined(form: Form, other: Form) -> bool:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from handlers.patients.forms import street_in
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.lookup import PatientLookup, concerned_by
 from handlers.patients.model import Counts, Form
@@ -103,7 +104,7 @@ async def _separated(
 ) -> list[Known]:
     """Return the patients who stand under one id."""
     whole = Known(decided_id, decided_id, entries, decided_id in whose.unclear)
-    written = {(one.traits, one.zip, one.original("PAT12")) for one in differing(entries)}
+    written = {(one.traits, one.zip, street_in(one.original("PAT12"))) for one in differing(entries)}
     if len(written) == 1 and not entries[0].traits.animal:
         return [whole]
     key, kinds = decided_id[:KEY_DIGITS], by_animal(entries)

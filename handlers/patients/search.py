@@ -140,17 +140,21 @@ class Search:
         typed = form_of_names(criteria.last_name, criteria.first_name, wanted.born_on, wanted.gender, wanted.zip)
         typed = typed._replace(middle=middle, generation=generation_of(criteria.last_name))
         forms = await self._candidates(criteria.last_name, criteria.first_name, wanted.born_on, wanted.zip)
-        await read_counts(self.tx, [typed], self._counts)
+        if not all(is_exact(wanted, one) for one in forms):
+            await read_counts(self.tx, [typed], self._counts)
+        verdicts = ((compare(typed, form_of_identity(one), self._counts), one) for one in forms)
         scored = [
-            (is_exact(wanted, one), compare(typed, form_of_identity(one), self._counts).stranger, one) for one in forms
+            (found.levels[0] != "other" and is_exact(wanted, one), found.stranger, one) for found, one in verdicts
         ]
         bits_min = LISTED_BITS - (_MIDDLE_NAME_BITS if middle else 0)
         await self._read(one.patient_key for exact, score, one in _best(scored) if exact or score >= bits_min)
-        people = [one for one in self.known.values() if not one.is_animal]
-        await self._read_names(people)
+        people = [(one, _as_searched(one.entries)) for one in self.known.values() if not one.is_animal]
+        spelled = (
+            form for _, written in people for form in written if (form.last, form.first) != (typed.last, typed.first)
+        )
+        await read_counts(self.tx, spelled, self._counts)
         found = []
-        for one in people:
-            written = {entry.form: identity_in(entry.row, entry.key) for entry in differing(one.entries)}
+        for one, written in people:
             verdict = max(
                 (compare(typed, form, self._counts) for form in written),
                 key=lambda verdict: (is_exact(wanted, written[verdict.forms[1]]), verdict.stranger, verdict.forms),
@@ -162,11 +166,6 @@ class Search:
                 found.append(replace(match, verdict=verdict))
         found += await self._merged_with([(score, one) for exact, score, one in scored if exact], found)
         return _in_order(found)
-
-    async def _read_names(self, people: Iterable[Known]) -> None:
-        """Read how common the names of these people are. A search compares no street or phone."""
-        forms = (form._replace(street="", phone="") for person in people for form in person.forms)
-        await read_counts(self.tx, forms, self._counts)
 
     async def with_differences(self, listed: Sequence[Match]) -> list[Match]:
         """Return a list in which each person is compared with the most alike other one. The rest keep the comparison as typed.
@@ -375,8 +374,10 @@ class Search:
 
     async def _read_related(self, own: Sequence[Entry], forms: Collection[Form]) -> None:
         """Read the records of those who have a clue in common, or whose entry in the index may lead to a hint."""
+        plain = {form._replace(numbers=(), street="", phone="") for form in forms}  # the index has none to compare
         near = {one: form_of_identity(one) for one in await self._near(_forms_of(own), animals=False)}
-        verdicts = ((one, compare(form, other, self._counts)) for one, other in near.items() for form in forms)
+        await read_counts(self.tx, plain if near else (), self._counts)
+        verdicts = ((one, compare(form, other, self._counts)) for one, other in near.items() for form in plain)
         scored = [(False, verdict.stranger, one) for one, verdict in verdicts if may_reach(verdict, "weak")]
         own_clues = {clue for one in differing(own) for clue in clues_of(one)}
         holders = [one.holder for one in await clues.holders(self.tx, own_clues)] if own_clues else []
@@ -400,6 +401,12 @@ def _in_order(found: Iterable[Match]) -> list[Match]:
 
 def _forms_of(entries: Iterable[Entry]) -> set[Identity]:
     return {identity_in(one.row, one.key) for one in differing(entries)}
+
+
+def _as_searched(entries: Iterable[Entry]) -> Mapping[Form, Identity]:
+    """Return the forms of some records without what a user cannot type, each with its entry in the index."""
+    written = {(entry.row[6:11], entry.traits): entry for entry in differing(entries)}
+    return {entry.form._replace(street="", phone=""): identity_in(entry.row, entry.key) for entry in written.values()}
 
 
 def _may_have(middle: Sequence[str], one: Known) -> bool:

@@ -22,7 +22,9 @@ from workers.scheduling import projection as scheduling
 
 LIMIT = 3
 NAMES = ("ALDER", "BIRCH", "CEDAR", "DOGWOOD", "ELM", "FIR", "GINKGO", "HAZEL", "JUNIPER", "LARCH", "MAPLE", "OAK")
-TABLES = ("patient_records", "treatments", "missed_reviews", "patient_clues")
+TABLES = (
+    "patient_records", "treatments", "missed_reviews", "patient_clues", "patient_value_counts", "patient_values_counted",
+)  # fmt: skip
 BULK_STATEMENTS = {
     "stream.changed", "clues.records", "proposals.shared_prescriptions", "rekeying.records", "treatments.month_page",
     "treatments.drop_page", "treatments.missed_page", "unread.forget_read", "proposals.put",
