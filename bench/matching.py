@@ -57,7 +57,7 @@ async def _measure(given: argparse.Namespace) -> None:
             f"{len(scene.split):,} persons under two keys"
         )
     if "people" in given.only:
-        show(await figures.people(scene))
+        show(await figures.people(scene, given.folder))
     if "splink" in given.only:
         show(figures.splink(scene, given.folder, given.splink.absolute()))
     if "strangers" in given.only:

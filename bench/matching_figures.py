@@ -18,7 +18,8 @@ from handlers.names import sound_of
 from handlers.patient_keys import use_secret
 
 from bench.matching_people import STRANGER, Record, Seen, read, records_in, stranger, write
-from bench.matching_site import comparison, key_of, new_site
+from bench.matching_site import key_of, new_site
+from bench.matching_versions import comparison, count_absent
 
 Pair = tuple[Record, Record]
 _T = TypeVar("_T")
@@ -151,9 +152,10 @@ def _about_proposals(scene: Scene, proposed: Set[frozenset[str]]) -> Iterator[Fi
     yield _share("proposals: recall", "≥ 82%", missed, len(scene.split))
 
 
-async def people(scene: Scene) -> list[Figure]:
+async def people(scene: Scene, folder: Path) -> list[Figure]:
     """Store the scene, and ask for each record of the people."""
     async with new_site() as site:
+        await count_absent(site.office.store, folder, scene.strangers)
         await site.add_bystanders(scene.strangers)
         await site.add(scene.people, has_alerts=True)
         proposed, alerted = await site.proposed(), await site.alerted()
@@ -192,6 +194,7 @@ async def strangers(folder: Path) -> list[Figure]:
     """Store the close pairs among all strangers, and count those who are joined or proposed."""
     records = records_in(folder / "close-strangers.csv")
     async with new_site() as site:
+        await count_absent(site.office.store, folder, records)
         await site.add(records)
         by_key, proposed = _grouped(records, key_of), await site.proposed()
         sharing = [pair for some in by_key.values() for pair in combinations(some, 2)]
@@ -233,11 +236,14 @@ async def febrl(folder: Path, persons: int) -> list[Figure]:
 
 
 def speed(folder: Path) -> Figure:
-    """Time the comparison on strangers of one birth date, which are most of the candidates."""
+    """Time the comparison on strangers of one birth date, who are most of the candidates. The best round counts."""
     rows, (prepared, compare) = read(folder / "strangers.csv"), comparison()
     days = _grouped((stranger(no, *next(rows)) for no in range(2000)), lambda one: one.born_on)
     pairs = [pair for day in days.values() for pair in combinations(map(prepared, day), 2)]
-    began = time.process_time()
-    for one, other in pairs:
-        compare(one, other)
-    return Figure("µs CPU for a pair", f"{(time.process_time() - began) / len(pairs) * 1e6:.1f}", "half of 0.4.0")
+    rounds = []
+    for _ in range(3):
+        began = time.process_time()
+        for one, other in pairs:
+            compare(one, other)
+        rounds.append(time.process_time() - began)
+    return Figure("µs CPU for a pair", f"{min(rounds) / len(pairs) * 1e6:.1f}", "half of 0.4.0")

@@ -8,15 +8,14 @@ from __future__ import annotations
 import re
 import tempfile
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-from handlers.history.matching import evidence
 from handlers.history.search import Search
 from handlers.names import sound_of
 from handlers.patient_keys import KEY_DIGITS, Person, patient_key
@@ -55,15 +54,6 @@ def key_of(one: Record) -> str:
     return patient_key(Person(one.last_name, one.first_name, one.born_on, one.gender, one.zip, "01"))
 
 
-def comparison() -> tuple[Callable[[Record], Any], Callable[[Any, Any], object]]:
-    """Return this version's functions that prepare a written form, and that compare two."""
-    return _identity, partial(evidence, is_same_street=False)
-
-
-def _identity(one: Record) -> identities.Identity:
-    return identities.Identity(one.born_on, 0, one.last_name, one.first_name, one.gender, one.zip, one.id)
-
-
 def _dea_number(no: int) -> str:
     return next(filter(dea_is_valid, (f"BX{no:06}{digit}" for digit in range(10))))
 
@@ -84,14 +74,18 @@ class Site:
         while forms := await store.read(partial(identities.not_compared, most=_FILE_RECORDS)):
             sounds = {one: sound_of(one.last_name) or "-" for one in forms}
             await store.write(partial(identities.note_compared, sounds=sounds))
+        await self._project()
 
     async def add(self, records: Sequence[Record], *, has_alerts: bool = False) -> None:
         """Store records, and run the projection until it is idle."""
-        office = self.office
         if has_alerts:
-            office.programme = _ALERTING
-            await office.store.write(lambda tx: treatments.count_by(tx, numbers_of(_ALERTING.policy)))
+            self.office.programme = _ALERTING
+            await self.office.store.write(lambda tx: treatments.count_by(tx, numbers_of(_ALERTING.policy)))
         await self._submit(records)
+        await self._project()
+
+    async def _project(self) -> None:
+        office = self.office
         office.now += timedelta(minutes=1)  # the lease of the last projection has ended
         projection = TreatmentsProjection(office.store, office.programme, lambda: office.now, "one")
         while await projection.run_once() or not await projection.is_done():
