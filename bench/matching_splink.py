@@ -17,6 +17,8 @@ from splink import DuckDBAPI, Linker, SettingsCreator, block_on
 from bench.matching_people import SEED, Record, write
 
 _BITS_MIN: Final = 0
+_GUARD: Final = "gamma_first_name >= 2 AND gamma_born_on >= 3"
+"""The first names have a Jaro-Winkler similarity of 0.88, and the birth dates differ by a slip or a month at most."""
 _COMPARISONS: Final = (
     compare.NameComparison("last_name"),
     compare.NameComparison("first_name"),
@@ -62,10 +64,11 @@ def main(folder: Path, records: Path, scores: Path) -> None:
     began = time.process_time()
     pairs = linker.inference.predict().as_duckdbpyrelation()
     print(f"| Splink: µs CPU for a pair | {(time.process_time() - began) / len(pairs) * 1e6:.1f} | |")
-    is_guarded = "(gamma_first_name > 0 AND gamma_born_on > 0)::INTEGER"
     write(
         scores,
-        pairs.filter(f"match_weight >= {_BITS_MIN}").select(f"id_l, id_r, match_weight, {is_guarded}").fetchall(),
+        pairs.filter(f"match_weight >= {_BITS_MIN}")
+        .select(f"id_l, id_r, match_weight, ({_GUARD})::INTEGER")
+        .fetchall(),
     )
 
 
