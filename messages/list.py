@@ -121,11 +121,15 @@ class DueReview(Shown):
 
 
 class RaisedAlert(Shown):
-    """A patient's records reached a threshold on a day (rule 29). It never judges the patient."""
+    """A patient's records reached a threshold on a day (rule 29). It never judges the patient.
+
+    With ``is_doubtful``, that holds only if other records, which are probably this patient's, are counted too.
+    """
 
     patient: ListedPatient
     rule: Rule
     raised_on: Day
+    is_doubtful: bool = False
 
 
 class PostedAlert(Shown):

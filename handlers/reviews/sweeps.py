@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from datetime import date, timedelta
 
 from handlers.context import Context
@@ -11,6 +11,7 @@ from handlers.reviews.treatments import DAY, reminded_on
 from handlers.sweeps import daily
 from store.operations import sweep_runs
 from store.patients import alerts
+from store.patients.alerts import CrossingCount
 from store.reviews import reviews, treatments
 from store.reviews.reviews import Prescriber
 from store.reviews.treatments import ReviewCounts
@@ -27,28 +28,29 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     tx, today = context.tx, context.today
     window = timedelta(days=context.policy.alert_window_days)
     last_on = await sweep_runs.last_before(tx, "clinical_alerts", today) or today - timedelta(days=1)
-    noticed: dict[str, dict[date, int]] = defaultdict(dict)
+    noticed: dict[str, list[CrossingCount]] = defaultdict(list)
     async for page in alerts.crossing_counts(tx, from_on=today - _TOLD_LATE, today=today, raised_from=today - window):
         for one in page:
-            noticed[one.prescriber][one.noticed_on] = one.alerts
+            noticed[one.prescriber].append(one)
     if not noticed:
         return
     async for prescribers in reviews.prescribers(tx):
         for prescriber in prescribers:
-            mine = [noticed[number] for number in prescriber.numbers if number in noticed]
+            mine = [count for number in prescriber.numbers for count in noticed.get(number, ())]
             if mine:
-                newest = max(day for days in mine for day in days)
+                newest = max(count.noticed_on for count in mine)
                 since = min(last_on, newest)
-                count = sum(number for days in mine for day, number in days.items() if day >= since)
-                _send_alert_digest(context, prescriber, newest, count)
+                _send_alert_digest(context, prescriber, newest, [count for count in mine if count.noticed_on >= since])
         yield
 
 
-def _send_alert_digest(context: Context, prescriber: Prescriber, noticed_on: date, count: int) -> None:
+def _send_alert_digest(context: Context, prescriber: Prescriber, noticed_on: date, counts: Sequence[CrossingCount]) -> None:
+    doubtful = sum(count.doubtful for count in counts)
     context.notify(
         "review.alert_digest",
         prescriber.email,
-        {"name": prescriber.name, "alert_count": count},
+        {"name": prescriber.name, "alert_count": sum(count.alerts for count in counts)}
+        | ({"doubtful_count": doubtful} if doubtful else {}),
         occasion=f"{prescriber.account_id}:{noticed_on.isoformat()}",
         is_per_address=False,
         due_at=context.reminders_due_at,

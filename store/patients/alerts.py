@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
+from types import MappingProxyType
 from typing import Literal, NamedTuple
 
 from messages.patient import PatientAlertPosted
@@ -14,6 +16,9 @@ from store.fields import read, read_one, run_with
 from store.operations.audit import Operator, record_act
 from store.paging import paged
 from store.patients import patients
+
+_MOVED_DAYS_MAX = 31  # A supply waits for at most a quarter of the one before, so this covers supplies of 120 days.
+_Series = tuple[str, str, str]  # patient, rule and prescriber
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,13 +40,35 @@ class Crossing(NamedTuple):
     prescriber: str
 
 
+class Basis(NamedTuple):
+    """What a clinical alert rests on.
+
+    Args:
+        is_doubtful: It holds only if records that are probably one person's are counted together.
+        fills: ``earlier`` if fills from before the upgrade alone crossed the threshold. ``continued`` is the first day on
+            which a later fill counts for such an alert.
+    """
+
+    is_doubtful: bool = False
+    fills: Literal["new", "earlier", "continued"] = "new"
+
+
+class _Notice(NamedTuple):
+    """The other columns of a clinical alert."""
+
+    noticed_on: str
+    is_doubtful: int
+    is_quiet: int
+
+
 @dataclass(frozen=True, slots=True)
 class CrossingCount:
-    """The number of clinical alerts that were found for a prescriber on a day."""
+    """The number of clinical alerts that were found for a prescriber on a day, and of the doubtful ones among them."""
 
     prescriber: str
     noticed_on: date
     alerts: int
+    doubtful: int = 0
 
 
 async def post(
@@ -95,19 +122,75 @@ async def of_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     return await tx.rows("alerts.of_keys", keys=json.dumps(sorted(keys)))
 
 
+async def earlier_seq(tx: Transaction) -> int:
+    """Return the last message whose records were judged by the rules of an earlier release; 0 in a new store."""
+    (row,) = await tx.rows("alerts.earlier_seq")  # The migration makes the row.
+    return int(row["passed_seq"])
+
+
 async def replace_crossings(
-    tx: Transaction, since: Mapping[str, str], crossings: Sequence[Crossing], *, noticed_on: date
+    tx: Transaction,
+    since: Mapping[str, str],
+    crossings: Sequence[Crossing],
+    *,
+    noticed_on: date,
+    bases: Mapping[Crossing, Basis] = MappingProxyType({}),
 ) -> None:
     """Replace the clinical alerts of patients. ``since`` names the first day for each patient.
 
     An alert that exists already keeps the day on which it was found.
     """
     rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(since)))
-    old = {Crossing._make(row) for row in rows if row["raised_on"] >= since[row["patient_id"]]}
-    new = set(crossings)
-    for gone in sorted(old - new):
+    before = {Crossing._make(row[:4]): _Notice._make(row[4:]) for row in rows}
+    found = {crossing: bases.get(crossing, Basis()) for crossing in crossings}
+    after = _replaced(before, since, found, noticed_on.isoformat())
+    for gone, _ in sorted(before.items() - after.items()):
         await tx.run("alerts.drop_clinical", **gone._asdict())
-    await tx.insert_all("alerts.raise_clinical", [(*one, noticed_on.isoformat()) for one in sorted(new - old)])
+    added = sorted(after.items() - before.items())
+    await tx.insert_all("alerts.raise_clinical", [(*crossing, *notice) for crossing, notice in added])
+
+
+def _replaced(
+    before: Mapping[Crossing, _Notice], since: Mapping[str, str], found: Mapping[Crossing, Basis], today: str
+) -> dict[Crossing, _Notice]:
+    """Return the alerts after counting. Fills from before the upgrade cause no further e-mail by themselves.
+
+    Their alert takes the place of one that has gone, because the new rules may have moved its day. That one's e-mail is sent
+    or still due. Any other is quiet, and is told when a later fill continues it.
+    """
+    after = {crossing: notice for crossing, notice in before.items() if crossing.raised_on < since[crossing.patient_id]}
+    gone: dict[_Series, list[Crossing]] = defaultdict(list)
+    for crossing in sorted(before.keys() - after.keys() - found.keys()):
+        gone[_series(crossing)].append(crossing)
+    for crossing, basis in sorted(found.items(), reverse=True):
+        notice = before.get(crossing)
+        if notice is None and basis.fills == "earlier":
+            moved = _take_near(gone[_series(crossing)], crossing)
+            notice = before[moved] if moved else _Notice(today, 0, is_quiet=1)
+        elif notice is None or (notice.is_quiet and basis.fills != "earlier"):
+            notice = _Notice(today, 0, is_quiet=0)
+        after[crossing] = notice._replace(is_doubtful=int(basis.is_doubtful))
+    is_untold: dict[_Series, int] = {}
+    for crossing, notice in sorted(after.items()):
+        is_continued = crossing in found and found[crossing].fills == "continued"
+        if is_continued and crossing not in before and not is_untold.get(_series(crossing)):
+            del after[crossing]
+        is_untold[_series(crossing)] = notice.is_quiet
+    return after
+
+
+def _series(crossing: Crossing) -> _Series:
+    return crossing.patient_id, crossing.rule, crossing.prescriber
+
+
+def _take_near(gone: list[Crossing], crossing: Crossing) -> Crossing | None:
+    """Remove and return the latest of these alerts that may have moved to the day of another."""
+    day = date.fromisoformat(crossing.raised_on)
+    for candidate in reversed(gone):
+        if abs((date.fromisoformat(candidate.raised_on) - day).days) <= _MOVED_DAYS_MAX:
+            gone.remove(candidate)
+            return candidate
+    return None
 
 
 async def crossing_counts(
@@ -120,4 +203,4 @@ async def crossing_counts(
         from_on=from_on.isoformat(), today=today.isoformat(), raised_from=raised_from.isoformat(),
     )  # fmt: skip
     async for rows in pages:
-        yield [CrossingCount(row["prescriber"], date.fromisoformat(row["noticed_on"]), row["alerts"]) for row in rows]
+        yield [CrossingCount(prescriber, date.fromisoformat(day), *counts) for prescriber, day, *counts in rows]

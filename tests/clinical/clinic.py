@@ -130,6 +130,13 @@ class Clinic:
         raised = f"SELECT rule FROM clinical_alerts WHERE prescriber = '{self._dea(0)}'"
         return {rule for (rule,) in await rows(self.office.store, raised)}
 
+    async def alerted(self):
+        """Return each alert as its rule, the prescriber's number, and whether it says "if these are one person"."""
+        await self.office.read_all()
+        numbers = {self._dea(number): number for number in range(len(_PRESCRIBERS))}
+        raised = await rows(self.office.store, "SELECT rule, prescriber, is_doubtful FROM clinical_alerts")
+        return sorted((rule, numbers[dea], bool(is_doubtful)) for rule, dea, is_doubtful in raised if dea in numbers)
+
     def _dea(self, prescriber):
         return dea_number(10 * self.no + prescriber)
 

@@ -26,7 +26,7 @@ pytest.register_assert_rewrite("tests.clinical.reading")
 
 _FDA = Path(__file__).with_name("fda")
 _NUMBERS = count(1)
-_POLICY = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True)
+_POLICY = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True, alert_prescribers=5, alert_dispensers=5)
 
 
 @pytest.fixture(scope="session", params=["sqlite", "postgres"])

@@ -15,6 +15,7 @@ from tests.helpers.databases import rows
 
 PATIENTS = [f"patient-{no:03}" for no in range(120)]
 """Enough to make PostgreSQL insert in bulk."""
+NOTICED = "SELECT patient_id, rule, raised_on, prescriber, noticed_on FROM clinical_alerts ORDER BY raised_on"
 TODAY = date(2026, 6, 1)
 
 
@@ -65,7 +66,7 @@ async def test_a_crossing_keeps_the_day_on_which_it_was_noticed(store: Store, la
     await store.write(lambda tx: alerts.replace_crossings(tx, {"patient-000": ""}, [old, known], noticed_on=TODAY))
     since = {"patient-000": "2026-05-30"}
     await store.write(lambda tx: alerts.replace_crossings(tx, since, [known, new], noticed_on=later))
-    assert await rows(store, "SELECT * FROM clinical_alerts ORDER BY raised_on") == [
+    assert await rows(store, NOTICED) == [
         (*old, TODAY.isoformat()),
         (*known, TODAY.isoformat()),
         (*new, later.isoformat()),

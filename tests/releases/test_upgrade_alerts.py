@@ -1,0 +1,72 @@
+"""After an upgrade from 0.4.0, old fills are judged by today's rules and cause no flood of e-mails (rule 29)."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from tests.helpers.databases import change
+from tests.releases.stores import story
+from tests.releases.stores.copies import upgraded
+from tests.unit.handlers.bench import Bench
+
+ALERTS_ON = {"mails_per_recipient_hour": 1000, "alert_opioid_with_benzodiazepine": True}
+OVERLAP = "opioid_with_benzodiazepine"
+
+
+async def _mailed_next_morning(site):
+    """Return the number of alerts in each e-mail."""
+    await site.project()
+    site.clock.now += timedelta(days=1)
+    mails = await Bench(site.store, site.processor.programme).sweep(site.clock.now.date(), "clinical_alerts")
+    return [mail.facts["alert_count"] for mail in mails]
+
+
+async def _fill(site, number, person, ndc):
+    today = site.clock.now.date().isoformat()
+    fill = story.record(number, person, ndc, written_on=today, filled_on=today)
+    body = {"transaction": number, "created_at": site.clock.now.isoformat(), "records": [fill]}
+    assert (await site.send("dispensation.records_submitted", body, sender="gateway"))["status"] == "accepted"
+
+
+async def _alert_of_the_release(site, raised_on, noticed_on):
+    values = site.told["patient_ids"]["RX1"], OVERLAP, raised_on, story.PRESCRIBER, noticed_on
+    columns = "patient_id, rule, raised_on, prescriber, noticed_on"
+    await change(site.store, f"INSERT INTO clinical_alerts ({columns}) VALUES {values}")
+
+
+async def test_old_fills_are_listed_but_not_mailed_until_a_new_fill_counts(empty_store_url, tmp_path):
+    async with upgraded("format5", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
+        assert await _mailed_next_morning(site) == []
+        listed = {patient_id for (patient_id,) in await site.rows("SELECT patient_id FROM clinical_alerts")}
+        assert listed >= {site.told["patient_ids"][number] for number in ("RX1", "RX5")}
+        await _fill(site, "RX50", *story.FILLS["RX1"])
+        assert await _mailed_next_morning(site) == [1]
+        await _fill(site, "RX51", *story.FILLS["RX2"])
+        assert await _mailed_next_morning(site) == []
+        await _fill(site, "RX52", story.FILLS["RX11"][0], story.LORAZEPAM)  # it meets an old opioid
+        assert await _mailed_next_morning(site) == [1]
+
+
+@pytest.mark.parametrize("raised_on", ["2026-06-05", "2026-06-03"], ids=["same day", "moved day"])
+@pytest.mark.parametrize(("noticed_on", "mailed"), [("2026-06-08", []), ("2026-06-15", [1])], ids=["sent", "due"])
+async def test_an_alert_of_the_release_is_mailed_once(raised_on, noticed_on, mailed, empty_store_url, tmp_path):
+    async with upgraded("format5", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
+        await _alert_of_the_release(site, raised_on, noticed_on)
+        assert await _mailed_next_morning(site) == mailed
+        await _fill(site, "RX50", *story.FILLS["RX1"])
+        assert await _mailed_next_morning(site) == []
+
+
+async def test_new_reports_have_the_new_results_and_stored_ones_stay(empty_store_url, tmp_path):
+    async with upgraded("format5", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
+        await site.project()
+        person = {name: story.FILLS["RX1"][0][name] for name in ("last_name", "first_name", "date_of_birth")}
+        question = {"request_id": "new", "requester": "doctor", "is_current_patient": True, "patient": person}
+        report = json.loads(await site.ask("history.requested", question))["report"]
+        assert "animals_have_fills" in {fact["code"] for fact in report["facts"]}
+        for request_id, stored in site.told["reports"].items():
+            question = {"request_id": request_id, "requester": "doctor", "reason": "A court asks for it."}
+            assert await site.ask("history.report_reopened", question) == stored
