@@ -16,6 +16,7 @@ from handlers.reviews.supply import day_in, stated_schedules
 from messages.asap.values import iso_date
 from messages.history_report import Class, Fill, Identity, Pharmacy, Prescriber
 from store.dispensing.extracts import IMPORTED
+from store.reviews.treatments import RecordKey
 
 PAYMENTS: Final = MappingProxyType(
     {
@@ -35,8 +36,12 @@ def fill_of(
     pharmacies: Mapping[str, Pharmacy],
     *,
     is_clinical: bool,
+    numbers: Mapping[RecordKey, int] = MappingProxyType({}),
 ) -> Fill:
-    """Return a fill. Only a clinical reader gets its daily amounts, and how early it was (rule 98)."""
+    """Return a fill. Only a clinical reader gets its daily amounts, and how early it was (rule 98).
+
+    ``numbers`` has the ``no`` of each fill in the report.
+    """
     record, row, value, supply = one.record, one.row, one.original, one.supply
     name, strength, form = _names(one)
     refills = value("DSP04")
@@ -73,6 +78,8 @@ def fill_of(
         origin=value("DSP12"),
         route=product.route if product else "",
         days_early=supply.days_early if is_clinical else None,
+        days_saved=supply.days_saved if is_clinical else None,
+        same_as=numbers.get(supply.same_as) if supply.same_as else None,
         is_compound=supply.kind == "compound",
         is_sedative=any(drug.is_sedative for drug in one.drugs),
         is_unknown=supply.is_unknown,
@@ -86,6 +93,12 @@ def _marks(one: Dispensed) -> tuple[str, ...]:
         marks.append("written_on_unknown")
     if not one.record.days_supply:
         marks.append("days_supply_unknown")
+    if one.supply.is_doubted:
+        marks.append("days_supply_doubted")
+    if one.supply.same_as:
+        marks.append("possible_duplicate")
+    if one.supply.is_clinic_methadone:
+        marks.append("treatment_program")
     return tuple(marks)
 
 

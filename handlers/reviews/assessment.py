@@ -6,8 +6,7 @@ What is known can only prove that a threshold was reached. That it was not reach
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date
 from itertools import accumulate, permutations
@@ -15,7 +14,7 @@ from operator import attrgetter
 
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import Level, Rule, counted_days, levels_of, reached
-from handlers.reviews.refills import WAITING_SHARE
+from handlers.reviews.refills import WAITING_SHARE, with_refills
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history_report import Result
 
@@ -67,24 +66,19 @@ class Span:
 
 def assess(rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *, is_whole: bool = True) -> Assessed:
     """Assess one rule on supplies that ``with_refills`` has placed. Without ``is_whole``, the patient may have others."""
-    levels = [
-        one._replace(first_on=max(one.first_on, span.first_on), last_on=min(one.last_on, span.last_on))
-        if one.first_on < span.first_on or one.last_on > span.last_on
-        else one
-        for one in levels_of(rule, supplies, policy)
-        if one.last_on >= span.first_on and one.first_on <= span.last_on
-    ]
+    levels = _levels_in(span, rule, supplies, policy)
     times = [_time(rule, run, supplies, span, policy) for run in reached(levels)]
     highest = max((one.value for one in levels), default=0)
     unassessed: list[Supply] = []
     if rule != "prescribers_and_dispensers":
         unassessed = [one for one in supplies if one.is_unknown and span.meets(one)]
     if rule == "daily_mme":
-        unassessed += [one for one in supplies if lacks_dose(one) and not one.is_unknown and span.meets(one)]
+        unassessed += [one for one in supplies if _may_hide_mme(one) and not one.is_unknown and span.meets(one)]
     elif rule == "opioid_with_benzodiazepine":
         highest = sum(one.value for one in times)
         unassessed += () if times or unassessed else _may_wait_into_overlap(supplies, span)
         unassessed += _may_last_into_overlap(supplies, span)
+    unassessed += _reaching_if_repeated(rule, supplies, times, span, policy)
     dispensers = max((one.dispensers for one in levels), default=0)
     return Assessed(rule, times, highest, dispensers, unassessed, is_whole and not unassessed)
 
@@ -92,6 +86,46 @@ def assess(rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *
 def lacks_dose(supply: Supply) -> bool:
     """Tell whether a supply has an opioid whose daily MME is unknown."""
     return daily_mme(supply) is None and supply.holds("opioid")
+
+
+def _may_hide_mme(supply: Supply) -> bool:
+    return lacks_dose(supply) or (supply.is_doubted and bool(daily_mme(supply)))
+
+
+def _levels_in(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Policy) -> list[Level]:
+    return [
+        one._replace(first_on=max(one.first_on, span.first_on), last_on=min(one.last_on, span.last_on))
+        if one.first_on < span.first_on or one.last_on > span.last_on
+        else one
+        for one in levels_of(rule, supplies, policy)
+        if one.last_on >= span.first_on and one.first_on <= span.last_on
+    ]
+
+
+def _reaching_if_repeated(
+    rule: Rule, supplies: Sequence[Supply], times: Sequence[Reached], span: Span, policy: Policy
+) -> list[Supply]:
+    """Return the fills that may be reported twice, if the threshold is reached another time when each record counts."""
+    if not any(supply.is_repeat and counted_days(rule, supply.as_dispensed(), policy) for supply in supplies):
+        return []
+    doubled = with_refills(supplies, counts_repeats=True)
+    known = [(time.first_on, time.last_on) for time in times]
+    runs = [(run[0].first_on, run[-1].last_on) for run in reached(_levels_in(span, rule, doubled, policy))]
+    further = [run for run in runs if not _meets_any(run, known)]
+    if not further:
+        return []
+    days = {supply.key: counted for supply in doubled if (counted := counted_days(rule, supply, policy))}
+    paired = [supply for supply in supplies if supply.same_as and supply.key in days]
+    meeting = {
+        key for supply in paired if _meets_any(days[supply.key], further) for key in (supply.key, supply.same_as)
+    }
+    return [supply for supply in paired if supply.key in meeting] or paired  # else they only delay a later fill
+
+
+def _meets_any(days: tuple[date, date], others: Sequence[tuple[date, date]]) -> bool:
+    """Tell whether some days meet any of the others, which are in order and do not meet each other."""
+    begun = bisect_right(others, (days[1], date.max))
+    return begun > 0 and others[begun - 1][1] >= days[0]
 
 
 def _time(rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Span, policy: Policy) -> Reached:
@@ -110,29 +144,29 @@ def _time(rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Sp
 def _may_wait_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Supply]:
     """Return the supplies of unknown strength that could make an opioid meet a benzodiazepine.
 
-    Without the strength, nobody knows whether another product of that prescriber is a refill, which waits and ends later.
+    Without the strength, nobody knows whether another product follows it, and so ends later.
     """
     if all(one.has_strength or not one.drugs for one in supplies):
         return []
     days: dict[str, set[int]] = {"opioid": set(), "benzodiazepine": set()}
     vague: list[Supply] = []
     for drug_class, covered in days.items():
-        for group in _by_prescriber(one for one in supplies if one.holds(drug_class)):
-            unsure = [one for one in group if one.kind == "ndc" and not one.has_strength]
-            wait = 0
-            if unsure and len({one.product for one in group}) > 1:
-                vague += unsure
-                wait = max(one.days_supply for one in group) // WAITING_SHARE
-            for one in group:
-                first_on = max(one.received_on if wait else one.starts_on, span.first_on)
-                last = min(one.ends_on.toordinal() + wait, span.last_on.toordinal())
-                covered.update(range(first_on.toordinal(), last + 1))
+        group = [one for one in supplies if one.holds(drug_class)]
+        unsure = [one for one in group if one.kind == "ndc" and not one.has_strength]
+        wait = 0
+        if unsure and len({one.product for one in group}) > 1:
+            vague += unsure
+            wait = max(one.days for one in group) // WAITING_SHARE
+        for one in group:
+            first_on = max(one.received_on if wait else one.starts_on, span.first_on)
+            last = min(one.ends_on.toordinal() + wait, span.last_on.toordinal())
+            covered.update(range(first_on.toordinal(), last + 1))
     return vague if days["opioid"] & days["benzodiazepine"] else []
 
 
 def _may_last_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Supply]:
-    """Return the opioids and benzodiazepines without a days' supply that may have met one of the other class."""
-    found = [one for one in supplies if not one.days_supply and not one.is_unknown and span.meets(one)]
+    """Return the opioids and benzodiazepines with an unknown or doubted days' supply that may have met one of the other class."""
+    found = [one for one in supplies if not one.has_days and not one.is_unknown and span.meets(one)]
     if not found:
         return []
     may_meet = set()
@@ -146,10 +180,3 @@ def _may_last_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Suppl
             if one.holds(drug_class) and begun and latest_ends[begun - 1] >= one.starts_on:
                 may_meet.add(one.key)
     return [one for one in found if one.key in may_meet]
-
-
-def _by_prescriber(supplies: Iterable[Supply]) -> Iterator[list[Supply]]:
-    groups: dict[str, list[Supply]] = defaultdict(list)
-    for one in supplies:
-        groups[one.prescriber].append(one)
-    return iter(groups.values())

@@ -55,13 +55,19 @@ class Level(NamedTuple):
 def alerts_of(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:
     """Return each crossing of a threshold since a day. What was crossed the day before is not crossed again."""
     used = with_refills(supplies)
+    with_duty = [supply for supply in used if not supply.is_clinic_methadone]
     found = [
         ClinicalAlert(rule, run[0].first_on, run[0].prescribers, run[-1].last_on)
         for rule in switched_on(policy)
-        for run in reached(levels_of(rule, used, policy))
+        for run in reached(levels_of(rule, used if rule == "opioid_with_benzodiazepine" else with_duty, policy))
         if run[0].first_on >= since
     ]
     return sorted(found, key=attrgetter("raised_on"))
+
+
+def mme_on(supplies: Iterable[Supply], day: date) -> Decimal:
+    """Return the known MME of one day, from supplies that ``with_refills`` has placed."""
+    return sum((daily_mme(supply) or 0 for supply in supplies if supply.covers(day)), Decimal(0))
 
 
 def reached(levels: Iterable[Level]) -> list[list[Level]]:
@@ -90,9 +96,9 @@ def counted_days(rule: Rule, supply: Supply, policy: Policy) -> tuple[date, date
     """Return the first and the last day on which a rule counts a supply; None if it never does."""
     if rule == "prescribers_and_dispensers":
         last_on = supply.filled_on + DAY * (policy.alert_window_days - 1)
-        return (supply.filled_on, last_on) if supply.is_counted else None
+        return (supply.filled_on, last_on) if supply.is_counted and not supply.is_repeat else None
     if supply.holds("opioid") or (rule == "opioid_with_benzodiazepine" and supply.holds("benzodiazepine")):
-        return supply.starts_on, supply.ends_on
+        return supply.counted_on
     return None
 
 

@@ -75,8 +75,8 @@ async def test_the_replacement_of_a_lost_prescription_adds_up(clinic):
     assert says(report, "20 days early")
 
 
-async def test_the_same_drug_from_a_second_prescriber_does_not_wait(clinic):
-    await clinic.fill(p.OXYCONTIN_20, 60, 30, -28)
+async def test_the_same_drug_from_a_second_prescriber_does_not_wait_for_more_than_three_days(clinic):
+    await clinic.fill(p.OXYCONTIN_20, 60, 30, -27)
     await clinic.fill(p.OXYCONTIN_20, 60, 30, -1, prescriber=1)
     assert today(await clinic.report()) == 2 * 2 * 20 * 1.5
 

@@ -90,7 +90,7 @@ def test_rule_29_daily_mme_adds_up() -> None:
 
 
 def test_an_early_refill_starts_when_the_earlier_supply_ends() -> None:
-    """A patient who always refills two days early never has two supplies at once. Another prescriber's supply does add up."""
+    """A patient who always refills two days early never has two supplies at once. A further supply does add up."""
     policy = Policy(alert_daily_mme=60)
     refills = [supply(28 * n) for n in range(12)]
     assert alerts_of(refills, policy) == []

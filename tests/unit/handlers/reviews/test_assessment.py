@@ -58,11 +58,12 @@ def used(*supplies):
         (fill(22), (22, 51, 8)),
         (fill(28, "oxy2", at="D2"), (30, 59, 2)),
         (fill(28, "oxyER"), (28, 57, None)),
-        (fill(28, by="P2"), (28, 57, None)),
+        (fill(28, by="P2"), (30, 59, 2)),
+        (fill(26, by="P2"), (26, 55, None)),
         (fill(10, sold_on="2026-01-31"), (30, 59, None)),
     ],
 )
-def test_only_the_same_drug_in_the_last_quarter_waits(second, expected):
+def test_only_a_refill_in_the_last_quarter_or_a_handover_waits(second, expected):
     assert used(fill(0), second) == [(0, 29, None), expected]
 
 
@@ -73,7 +74,7 @@ def test_a_habit_of_two_days_neither_doubles_the_dose_nor_drifts_away():
 
 
 def test_a_habit_of_a_week_adds_up():
-    assert used(fill(0), fill(23), fill(46)) == [(0, 29, None), (30, 59, 7), (46, 75, 14)]
+    assert used(fill(0), fill(23), fill(46)) == [(0, 29, None), (30, 59, 7), (46, 75, 7)]
 
 
 def test_the_parts_of_a_fill_follow_each_other_unless_each_names_all_days():
