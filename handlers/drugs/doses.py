@@ -1,4 +1,4 @@
-"""Work out the daily dose of a fill: morphine milligram equivalents (MME), or milligrams of buprenorphine (rules 29 and 93)."""
+"""Work out the daily dose of a fill: morphine milligram equivalents (MME), and the amount of each ingredient (rules 29 and 93)."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from handlers.drugs.amounts import plain
+from handlers.drugs.amounts import Part, plain
 from handlers.drugs.forms import counted_in
-from handlers.drugs.ingredients import factor_tables, factors
+from handlers.drugs.ingredients import factor_tables, factors, read_parts
 from handlers.drugs.products import completed
 from handlers.drugs.substances import substances_in, words_of
 from store.dispensing.drugs import Amount, Drug
@@ -18,6 +18,8 @@ MME_MOST: Final = 5000
 BUPRENORPHINE_MG_MOST: Final = 100
 UNITS_MOST: Final = MappingProxyType({"each": 100, "mL": 1000})
 """More than these in one day is taken for an error in the quantity or the days' supply."""
+_GRAMS_MAX: Final = 100
+"""Nobody applies more of a gel in one day."""
 PATCHES_MOST: Final = 10
 """So many patches can be worn at once."""
 _DAYS_WORN: Final = MappingProxyType({"fentanyl": 3, "buprenorphine": 7})
@@ -33,6 +35,14 @@ class Dose(NamedTuple):
 
     mme: Decimal | None = None
     buprenorphine_mg: Decimal | None = None
+
+
+class DailyAmount(NamedTuple):
+    """How much of one ingredient a fill gives: ``mg`` or ``mcg`` a day, or ``mcg/h`` from the patches that are worn at once."""
+
+    ingredient: str
+    amount: Decimal
+    unit: str
 
 
 def unit_of(drug: Drug) -> str:
@@ -72,6 +82,60 @@ def daily_dose(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> Dos
     return Dose(mme) if mme is not None and mme <= MME_MOST else unknown
 
 
+@lru_cache(maxsize=20_000)
+def daily_amounts(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> tuple[DailyAmount, ...]:
+    """Return the daily amount of each controlled ingredient, and of gabapentin. Leave out what cannot be known.
+
+    The arguments are those of ``daily_dose``, so do not ask for a compound. Insulin, naloxone and injections have no amount.
+    """
+    drug, count, unit = completed(drug), _count(quantity), _UNITS.get(unit, unit)
+    if count is None or days < 1 or not drug.amounts or drug.route == "injection" or not _is_counted_in(drug, unit):
+        return ()
+    if drug.drug_class == "opioid":
+        dose = daily_dose(drug, quantity, unit, days)
+        if not (dose.mme or dose.buprenorphine_mg):
+            return ()
+    parts = read_parts(drug.composition.ingredient, drug.composition.strength)
+    found = (
+        _daily_amount(drug, amount, parts.get(amount.ingredient), count, days)
+        for amount in drug.amounts
+        if any(not (known.is_any_supply or known.is_decontrolled) for known in substances_in(amount.ingredient))
+    )
+    return tuple(filter(None, found))
+
+
+def _is_counted_in(drug: Drug, unit: str) -> bool:
+    """Tell whether the quantity surely counts what the strength refers to. A gel may be counted in grams, packets or pumps."""
+    own, form = unit_of(drug), drug.composition.form
+    if own == counted_in(form) or (not form and own != "g"):
+        return unit in ("", own)
+    return unit == own != "each" and bool(drug.route)  # a bulk powder has no route
+
+
+def _daily_amount(drug: Drug, amount: Amount, label: Part | None, count: Decimal, days: int) -> DailyAmount | None:
+    if amount.per == "h":
+        return _from_patches(amount, label, count, days)
+    is_content_of_patch = drug.route == "transdermal" and amount.per == "each"  # it releases only a part of that
+    if is_content_of_patch or count / days > UNITS_MOST.get(amount.per, _GRAMS_MAX):
+        return None
+    mg = _ROUNDED.plus(amount.mg * count) / days
+    if label is not None and label.unit == "mcg":
+        return DailyAmount(amount.ingredient, mg * 1000, "mcg")
+    return DailyAmount(amount.ingredient, mg, "mg")
+
+
+def _from_patches(amount: Amount, label: Part | None, count: Decimal, days: int) -> DailyAmount | None:
+    """Return the rate of the patches. Those without an opioid are changed daily, and their label may name a day's amount."""
+    worn = _worn_at_once(count, days, _DAYS_WORN.get(substances_in(amount.ingredient)[0].name, 1))
+    if worn is None or label is None:
+        return None
+    if label.is_hourly or not label.of:
+        return DailyAmount(amount.ingredient, amount.mg * 1000 * worn, "mcg/h")
+    if label.size > (1 if label.of == "day" else 24):
+        return None
+    return DailyAmount(amount.ingredient, Part(label.value, label.unit).amount(amount.ingredient).mg * worn, "mg")
+
+
 def _count(quantity: str | Decimal) -> Decimal | None:
     try:
         count = Decimal(quantity)
@@ -81,19 +145,23 @@ def _count(quantity: str | Decimal) -> Decimal | None:
 
 
 def _of_patches(opioid: str, amount: Amount, count: Decimal, days: int) -> Dose | None:
-    """Return the dose of the patches that are worn at once. A patch that is changed early releases no more in an hour.
-
-    15 fentanyl patches for 30 days are one at a time, changed every 48 hours. 20 are two at a time.
-    """
-    if opioid not in _DAYS_WORN:
-        return None
-    covered = count * _DAYS_WORN[opioid] / days
-    worn = max(1, min(int(covered + Decimal("0.25")), int(count)))
-    if covered < Decimal("0.5") or worn > PATCHES_MOST:
+    """Return the dose of the patches that are worn at once."""
+    worn = _worn_at_once(count, days, _DAYS_WORN[opioid]) if opioid in _DAYS_WORN else None
+    if worn is None:
         return None
     if opioid == "buprenorphine":
         return Dose(Decimal(0), amount.mg * 24 * worn)
     return Dose(amount.mg * 1000 * worn * factors()[f"{opioid}_patch"] / _DAYS_WORN[opioid])
+
+
+def _worn_at_once(count: Decimal, days: int, days_worn: int) -> int | None:
+    """Return how many patches are worn at once, if that is plausible. One that is changed early releases no more in an hour.
+
+    15 fentanyl patches for 30 days are one at a time, changed every 48 hours. 20 are two at a time.
+    """
+    covered = count * days_worn / days
+    worn = max(1, min(int(covered + Decimal("0.25")), int(count)))
+    return None if covered < Decimal("0.5") or worn > PATCHES_MOST else worn
 
 
 def _factor(opioid: str, drug: Drug) -> Decimal | None:

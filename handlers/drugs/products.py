@@ -249,6 +249,16 @@ def is_identified(drug: Drug) -> bool:
     return not suspect_word(text) and (not drug.schedule or not _CLEAR_CLASSES.isdisjoint(words_of(drug.drug_class)))
 
 
+def is_gabapentinoid(drug: Drug) -> bool:
+    """Tell whether the drug has gabapentin or pregabalin."""
+    return any(substance.name in ("gabapentin", "pregabalin") for substance in _substances_of(drug))
+
+
+def is_buprenorphine(drug: Drug) -> bool:
+    """Tell whether the drug has buprenorphine, alone or with naloxone."""
+    return any(substance.name == "buprenorphine" for substance in _substances_of(drug))
+
+
 def _substances_of(drug: Drug) -> tuple[Substance, ...]:
     return substances_in(drug.composition.ingredient or drug.name)
 

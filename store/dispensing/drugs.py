@@ -45,7 +45,7 @@ class Drug:
 
     Args:
         schedule: ``II`` to ``V``. Empty for a drug that is monitored but not scheduled, such as gabapentin.
-        drug_class: A class that the programme uses, such as ``opioid``, ``benzodiazepine`` or ``stimulant``. May be empty.
+        drug_class: A class that the programme uses, such as ``opioid``, ``benzodiazepine``, ``stimulant`` or ``device``. May be empty.
         monitoring: Whether every supply is reported, or only one for more than 48 hours.
         for_animals: Whether it is also reported for animals.
         amounts: The strength as numbers. Empty if it is not understood. None if nobody has read ``composition`` yet; the
@@ -68,6 +68,11 @@ class Drug:
     release: str = ""
     is_sedative: bool = False
     is_hidden: bool = False
+
+    @property
+    def is_device(self) -> bool:
+        """Whether it is a diabetes supply, such as test strips. It is reported and shown, but counts for no indicator."""
+        return self.drug_class == "device" and not self.schedule
 
 
 Source = Literal["directory", "operator", "example", "earlier"]
