@@ -63,6 +63,7 @@ def read_drugs(
     files, known = DrugFiles(ndc_digits), known or {}
     files.read(lines)
     yield from files.products.values()
+    yield from files.bulk.products.values() if files.bulk else ()
     yield from files.corrections.values()
     for ndc in sorted(files.packages):
         if product := known.get(ndc[:-PACKAGE_DIGITS]):

@@ -1,7 +1,7 @@
 """Decide what a load does to the table of drugs (rule 44).
 
-A correction goes before the directory, and the directory before the examples. A product that leaves the directory stays,
-because patients' histories still name it.
+A correction goes before the directory, and the directory before the examples and the bulk ingredients. A product that leaves
+the directory stays, because patients' histories still name it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from handlers.drugs.table import DrugFiles, Remark, described
 from messages.values.identifiers import NDC_DIGITS
 from store.contract import Store, Transaction, as_text
 from store.dispensing import drugs
-from store.dispensing.drugs import PACKAGE_DIGITS, Changes, Contents, Drug, Entry, in_force
+from store.dispensing.drugs import PACKAGE_DIGITS, Changes, Contents, Drug, Entry, OtherProduct, in_force
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,10 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         table = _Table(before, as_text(now))
         table.add_examples([drug for drug in files.examples.values() if drug.ndc not in unmonitored])
         table.add_directory(files)
+        if files.bulk:
+            table.add_bulk(files.bulk, finished=unmonitored.keys() | files.unmonitored.keys())
         table.add_corrections(files.corrections.values())
+        table.check_device_labelers()
         write = partial(
             _write,
             changes=drugs.changes_between(before, table.finished()),
@@ -42,7 +45,9 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
             now=now,
         )
         if dry_run or await store.write(write):
-            return Loaded(len(table.loaded), [*files.remarks, *table.remarks])
+            return Loaded(
+                len(table.loaded), [*files.remarks, *(files.bulk.remarks if files.bulk else ()), *table.remarks]
+            )
 
 
 async def _write(
@@ -72,6 +77,7 @@ class _Table:
 
     def __init__(self, before: Contents, loaded_at: str) -> None:
         self._entries, self._covered = dict(before.entries), dict(before.covered)
+        self._others = dict(before.others)
         self._loaded_at = loaded_at
         self.loaded: set[str] = set()
         self.remarks: list[Remark] = []
@@ -94,17 +100,36 @@ class _Table:
             self._add_product(drug)
         for ndc in sorted((self._entries.keys() | self._covered.keys()) & files.unmonitored.keys()):
             self._unmonitor(ndc, files.unmonitored[ndc])
+        for ndc in self._others.keys() & {*files.products, *files.unmonitored}:
+            del self._others[ndc]
+        self._others |= dict.fromkeys(files.unjudged - files.products.keys(), OtherProduct("", "unjudged"))
         for ndc in files.packages:
             product = self._entries.get(ndc[:-PACKAGE_DIGITS])
-            if product is not None and product.source != "example":
+            if product is not None and self._source_beneath(product.drug.ndc) not in ("example", "bulk"):
                 # A package is as old as its product: package.txt alone brings no new facts.
                 is_new = product.drug.ndc in files.products or product.source == "directory"
                 source: drugs.Source = "directory" if is_new else "earlier"
                 self._put_beneath(Entry(replace(product.drug, ndc=ndc), source, product.loaded_at))
 
+    def add_bulk(self, bulk: DrugFiles, *, finished: Collection[str]) -> None:
+        """Add unfinished drugs where no finished product has the number. ``finished`` are those that are not monitored."""
+        for ndc in dict.fromkeys((*bulk.products, *bulk.unmonitored, *bulk.unjudged)):
+            source, other = self._source_beneath(ndc), self._others.get(ndc)
+            if ndc in finished or source not in (None, "bulk") or (other and other.kind == "unjudged"):
+                if ndc in bulk.products and source is None:
+                    text = "The directory has a finished product with this number, which counts instead."
+                    self._remark("kept", bulk.products[ndc], text)
+                continue
+            self._others.pop(ndc, None)
+            if ndc in bulk.products:
+                self._put_beneath(Entry(bulk.products[ndc], "bulk", self._loaded_at))
+            elif ndc in bulk.unmonitored:
+                self._unmonitor(ndc, bulk.unmonitored[ndc])
+                self._others[ndc] = OtherProduct(bulk.unmonitored[ndc], "bulk")
+
     def add_corrections(self, corrections: Collection[Drug]) -> None:
         for drug in corrections:
-            if drug.ndc in self._entries and self._entries[drug.ndc].source in ("directory", "earlier"):
+            if drug.ndc in self._entries and self._entries[drug.ndc].source in ("directory", "earlier", "bulk"):
                 self._covered[drug.ndc] = self._entries[drug.ndc]
             self._entries[drug.ndc] = Entry(drug, "operator", self._loaded_at)
             self.loaded.add(drug.ndc)
@@ -112,6 +137,17 @@ class _Table:
         for ndc, entry in self._entries.items():
             if ndc[:-PACKAGE_DIGITS] in given and ndc not in given and entry.source == "operator":
                 self._remark("kept", entry.drug, "This package keeps its own correction.")
+
+    def check_device_labelers(self) -> None:
+        """Name each labeler of devices that has a monitored product, because its other products are then unknown."""
+        named = set()
+        for ndc, entry in (*self._entries.items(), *self._covered.items()):
+            labeler = drugs.labeler_of(ndc if len(ndc) >= NDC_DIGITS else ndc + "0" * PACKAGE_DIGITS)
+            is_new = labeler not in named and drugs.is_device_labeler(self._entries, labeler)
+            if is_new and drugs.rules_out_devices(entry.source, entry.drug.schedule):
+                named.add(labeler)
+                text = f"It is monitored, so the labeler {labeler} does not count as one of diabetes supplies."
+                self._remark("doubtful", entry.drug, text)
 
     def remove_correction(self, ndc: str) -> None:
         if ndc in self._covered:
@@ -126,7 +162,12 @@ class _Table:
             is_copy = entry.source in ("directory", "earlier") and len(ndc) >= NDC_DIGITS
             if not is_copy or ndc[:-PACKAGE_DIGITS] in self._entries:
                 entries[ndc] = entry._replace(drug=in_force(self._entries, ndc) or entry.drug)
-        return Contents(entries, self._covered)
+        return Contents(entries, self._covered, others=self._others)
+
+    def _source_beneath(self, ndc: str) -> drugs.Source | None:
+        """Return the source of the entry that would apply without a correction."""
+        entry = (self._covered if self.is_corrected(ndc) else self._entries).get(ndc)
+        return entry.source if entry else None
 
     def _remove_examples(self) -> None:
         self._entries = {ndc: entry for ndc, entry in self._entries.items() if entry.source != "example"}
@@ -144,7 +185,7 @@ class _Table:
         self._put_beneath(Entry(drug, "directory", self._loaded_at))
 
     def _put_beneath(self, entry: Entry) -> None:
-        """Store an entry of the directory, beneath a correction if there is one."""
+        """Store an entry of the FDA, beneath a correction if there is one."""
         ndc = entry.drug.ndc
         (self._covered if self.is_corrected(ndc) else self._entries)[ndc] = entry
         self.loaded.add(ndc)

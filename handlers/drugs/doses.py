@@ -1,4 +1,4 @@
-"""Work out the daily dose of a fill: morphine milligram equivalents (MME), and the amount of each ingredient (rules 29 and 93)."""
+"""Work out the daily dose of a fill: morphine milligram equivalents (MME), and each ingredient's amount (rules 29, 93)."""
 
 from __future__ import annotations
 

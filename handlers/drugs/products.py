@@ -108,6 +108,14 @@ def judge_product(ndc: str, row: Mapping[str, str | None]) -> Judgement:
     )
 
 
+def judge_bulk(ndc: str, row: Mapping[str, str | None]) -> Judgement:
+    """Return what a row of the FDA's ``unfinished_product.txt`` is. Its strength is a purity or a drum's content: no dose."""
+    verdict, drug, notes = judge_product(ndc, row)
+    if drug is not None:
+        drug = replace(drug, composition=drug.composition._replace(strength=""), amounts=())
+    return Judgement(verdict, drug, tuple(note for note in notes if note.kind != "strength"))
+
+
 def _lacking(found: Sequence[Substance], named: Sequence[Substance]) -> str:
     """Return a scheduled substance of the name that the list of substances contradicts, or an empty text.
 

@@ -1,17 +1,17 @@
-"""Read the table of monitored drugs from the FDA's NDC directory or from a plain CSV (rule 44)."""
+"""Read the table of monitored drugs from the FDA's NDC directory, its list of unfinished drugs, or a plain CSV (rule 44)."""
 
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from handlers.drugs.products import Judgement, WrongValue, judge_product, read_schedule, typed_drug
+from handlers.drugs.products import Judgement, WrongValue, judge_bulk, judge_product, read_schedule, typed_drug
 from messages.errors import Invalid
 from messages.files.tables import Layout, Row, Table, all_faults, fault
 from messages.values.identifiers import NDC_DIGITS, is_digits, normalise_ndc
-from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug, Monitoring
+from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug, Monitoring, device_of
 
 CSV_COLUMNS: Final = ("ndc", "name", "schedule", "class", "monitoring", "for_animals")
 COMPOSITION_COLUMNS: Final = ("ingredient", "strength", "form")
@@ -22,12 +22,15 @@ _PRODUCTS: Final = Layout(
     (
         "PROPRIETARYNAME", "PROPRIETARYNAMESUFFIX", "NONPROPRIETARYNAME", "DOSAGEFORMNAME", "ROUTENAME",
         "SUBSTANCENAME", "ACTIVE_NUMERATOR_STRENGTH", "ACTIVE_INGRED_UNIT",
-        "PHARM_CLASSES", "NDC_EXCLUDE_FLAG",
+        "PHARM_CLASSES", "NDC_EXCLUDE_FLAG", "MARKETINGCATEGORYNAME",
     ),
     is_row_a_line=True,
 )  # fmt: skip
+_ONLY_OF_FINISHED: Final = frozenset({"PROPRIETARYNAME", "PROPRIETARYNAMESUFFIX", "ROUTENAME", "PHARM_CLASSES"})
+"""The columns of ``product.txt`` that ``unfinished_product.txt`` lacks."""
 _PACKAGES: Final = Layout("package.txt", ("NDCPACKAGECODE",), is_row_a_line=True)
 _CSV: Final = Layout(f"a CSV with {','.join(CSV_COLUMNS)}", CSV_COLUMNS, COMPOSITION_COLUMNS)
+_LABELERS: Final = Layout("a CSV with device_labeler", ("device_labeler",))
 _MONITORINGS: Final[dict[str, Monitoring]] = {"over_48_hours": "over_48_hours", "any_supply": "any_supply"}
 _ANSWERS: Final = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
 _NAME_CHARS_MAX: Final = 120
@@ -53,7 +56,8 @@ class Remark:
 class DrugFiles:
     """What some files say, by NDC. The order of the files matters only among corrections: the last one counts.
 
-    ``unjudged`` has the products of the directory of which we cannot tell whether they are monitored.
+    ``unjudged`` has the products of the directory of which we cannot tell whether they are monitored. ``bulk`` has the FDA's
+    unfinished drugs, if they were read. A labeler of devices is one of the ``corrections``.
     """
 
     ndc_digits: int = NDC_DIGITS
@@ -64,6 +68,7 @@ class DrugFiles:
     corrections: dict[str, Drug] = field(default_factory=dict)
     examples: dict[str, Drug] = field(default_factory=dict)
     remarks: list[Remark] = field(default_factory=list)
+    bulk: DrugFiles | None = None
 
     @property
     def has_products(self) -> bool:
@@ -76,9 +81,14 @@ class DrugFiles:
         Raises:
             Invalid: the header is unknown, the file is cut off, or lines of a CSV are wrong.
         """
-        table = Table(lines, (_PRODUCTS, _PACKAGES, _CSV))
-        if table.layout is _PRODUCTS:
-            self._read_products(table, file)
+        table = Table(lines, (_PRODUCTS, _PACKAGES, _CSV, _LABELERS))
+        if table.layout is _PRODUCTS and _is_unfinished(table):
+            self.bulk = self.bulk or DrugFiles(self.ndc_digits)
+            self.bulk._read_products(table, file, judge_bulk)
+        elif table.layout is _PRODUCTS:
+            self._read_products(table, file, judge_product)
+        elif table.layout is _LABELERS:
+            self.corrections |= _read_labelers(table, self.ndc_digits)
         elif table.layout is _PACKAGES:
             numbers = (normalise_ndc(row.cells[0], self.ndc_digits) for row in table)
             self.packages.update(filter(None, numbers))
@@ -87,7 +97,7 @@ class DrugFiles:
         else:
             self.corrections |= self._read_csv(table, file, self.remarks)
 
-    def _read_products(self, table: Table, file: str) -> None:
+    def _read_products(self, table: Table, file: str, judge: Callable[[str, Mapping[str, str]], Judgement]) -> None:
         columns = _PRODUCTS.columns
         current: dict[str, bool] = {}
         for line, cells, is_whole in table:
@@ -99,7 +109,7 @@ class DrugFiles:
                 self.remarks.append(Remark("left_out", ndc or row["PRODUCTNDC"][:20], name, "", text, file, line))
                 continue
             row["DOSAGEFORMNAME"] = _plain(row["DOSAGEFORMNAME"])
-            judged = judge_product(ndc, row)
+            judged = judge(ndc, row)
             if judged.notes:
                 schedule = judged.drug.schedule if judged.drug else read_schedule(row["DEASCHEDULE"]) or ""
                 self.remarks += [
@@ -153,6 +163,31 @@ class DrugFiles:
         if wrong:
             raise all_faults(wrong)
         return found
+
+
+def _is_unfinished(table: Table) -> bool:
+    return _ONLY_OF_FINISHED.issubset(table.absent) and "MARKETINGCATEGORYNAME" not in table.absent
+
+
+def _read_labelers(table: Table, ndc_digits: int) -> dict[str, Drug]:
+    found, wrong = {}, []
+    for line, (code,), is_whole in table:
+        if not is_whole:
+            wrong.append(fault(line, "columns", f"must have {table.width} columns"))
+        elif labeler := labeler_digits(code, ndc_digits):
+            found[labeler] = device_of(labeler)
+        else:
+            wrong.append(fault(line, "device_labeler", "must be the first group of an NDC, such as 08290"))
+    if wrong:
+        raise all_faults(wrong)
+    return found
+
+
+def labeler_digits(code: str, ndc_digits: int = NDC_DIGITS) -> str | None:
+    """Return the first digits of all NDCs of a labeler, or None if it is no labeler's code. Leading zeros may be missing."""
+    wide = ndc_digits - _PRODUCT_WIDTH - PACKAGE_DIGITS
+    is_filler = code.lstrip("0") in ("", "99999", "9" * wide)  # pharmacies send these for products without an NDC
+    return code.zfill(wide) if is_digits(code) and len(code) <= wide and not is_filler else None
 
 
 def product_digits(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import json
+import tomllib
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from decimal import Decimal
-from functools import lru_cache
+from functools import cache, lru_cache
+from importlib import resources
 from typing import Literal, NamedTuple, cast, get_args
 
+from messages.values.identifiers import NDC_DIGITS, is_digits
 from store.contract import Row, Transaction, Value, as_moment, as_text
 from store.fields import read
 from store.paging import paged
@@ -18,6 +21,7 @@ from store.reviews.treatments import request_recount
 Monitoring = Literal["over_48_hours", "any_supply"]
 PACKAGE_DIGITS = 2
 """The last digits of an NDC are the package. The others identify the product."""
+_AFTER_LABELER_DIGITS = 4 + PACKAGE_DIGITS
 
 
 class Composition(NamedTuple):
@@ -43,9 +47,11 @@ class Amount(NamedTuple):
 class Drug:
     """One monitored drug. ``ndc`` is a package (11 digits, or 12 by policy), or a product without the last 2 digits.
 
+    For diabetes supplies it may be a labeler, without the last 6 digits.
+
     Args:
         schedule: ``II`` to ``V``. Empty for a drug that is monitored but not scheduled, such as gabapentin.
-        drug_class: A class that the programme uses, such as ``opioid``, ``benzodiazepine``, ``stimulant`` or ``device``. May be empty.
+        drug_class: Such as ``opioid``, ``benzodiazepine``, ``stimulant`` or ``device``. May be empty.
         monitoring: Whether every supply is reported, or only one for more than 48 hours.
         for_animals: Whether it is also reported for animals.
         amounts: The strength as numbers. Empty if it is not understood. None if nobody has read ``composition`` yet; the
@@ -75,8 +81,8 @@ class Drug:
         return self.drug_class == "device" and not self.schedule
 
 
-Source = Literal["directory", "operator", "example", "earlier"]
-"""The FDA's directory, a correction, the made-up drugs, or a load by a release that did not note its source."""
+Source = Literal["directory", "operator", "example", "earlier", "bulk"]
+"""The FDA's directory, a correction, the made-up drugs, a load that did not note its source, or the FDA's unfinished drugs."""
 
 
 class Entry(NamedTuple):
@@ -87,11 +93,18 @@ class Entry(NamedTuple):
     loaded_at: str
 
 
+class OtherProduct(NamedTuple):
+    """A ``bulk`` ingredient without a monitored substance, or a product of the directory that may have one (``unjudged``)."""
+
+    name: str
+    kind: Literal["bulk", "unjudged"]
+
+
 @dataclass(frozen=True, slots=True)
 class Knowledge:
     """What the table says about some NDCs. An NDC in neither mapping is unknown.
 
-    ``unmonitored`` has the names of products that the directory lists without a monitored substance.
+    ``unmonitored`` has the names of products that the FDA lists without a monitored substance.
     """
 
     monitored: Mapping[str, Drug]
@@ -109,6 +122,7 @@ class Contents:
     entries: dict[str, Entry]
     covered: dict[str, Entry]
     changed_at: str = ""
+    others: dict[str, OtherProduct] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,13 +143,60 @@ class Dispensed(NamedTuple):
 
 
 async def by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Drug] | None:
-    """Return the monitored drugs among these NDCs. A package goes before its product. Return None if the table is empty."""
-    numbers = sorted({number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS]) if number})
+    """Return the monitored drugs and devices among these NDCs, or None if the table is empty.
+
+    A package goes before its product, and a product before its labeler.
+    """
+    numbers = sorted({number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS], labeler_of(ndc)) if number})
     rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
     known = {row["ndc"]: _familiar(cast("Hashable", row)) for row in rows}
-    return {ndc: drug for ndc in ndcs if (drug := in_force(known, ndc)) is not None}
+    found = {ndc: drug for ndc in ndcs if (drug := in_force(known, ndc)) is not None}
+    candidates = [ndc for ndc in ndcs if ndc not in found and is_device_labeler(known, labeler_of(ndc))]
+    return found | await _devices_among(tx, candidates) if candidates else found
+
+
+async def _devices_among(tx: Transaction, ndcs: Collection[str]) -> dict[str, Drug]:
+    """Return the devices among these NDCs of device labelers. What the FDA lists is a drug, so it is no device."""
+    if (await last_loads(tx)).keys() <= {"example"}:
+        return {}  # nothing could tell yet whether a labeler also sells monitored drugs
+    devices = {}
+    for labeler in sorted(set(map(labeler_of, ndcs))):
+        rows = await tx.rows("drugs.of_labeler", labeler=labeler, last=labeler + "9" * _AFTER_LABELER_DIGITS)
+        if not any(rules_out_devices(row["source"], row["schedule"]) for row in rows):
+            listed, device = {row["ndc"] for row in rows}, device_of(labeler)
+            devices |= {
+                ndc: device for ndc in ndcs if labeler_of(ndc) == labeler and ndc[:-PACKAGE_DIGITS] not in listed
+            }
+    return devices
+
+
+def labeler_of(ndc: str) -> str:
+    """Return the labeler's digits in the NDC of a package, or an empty text if it is none."""
+    return ndc[:-_AFTER_LABELER_DIGITS] if len(ndc) >= NDC_DIGITS and is_digits(ndc) else ""
+
+
+def is_device_labeler(entries: Mapping[str, Entry], labeler: str) -> bool:
+    """Tell whether this release or an operator's entry names a labeler as one of diabetes supplies."""
+    return labeler in entries or labeler.lstrip("0") in _released_labelers()
+
+
+@cache
+def _released_labelers() -> frozenset[str]:
+    """Return the codes without leading zeros, because an NDC of 12 digits has one more."""
+    text = resources.files("store.dispensing").joinpath("device_labelers.toml").read_text("utf-8")
+    return frozenset(labeler.lstrip("0") for labeler in tomllib.loads(text)["labelers"])
+
+
+def rules_out_devices(source: str, schedule: str) -> bool:
+    """Tell whether an entry shows that its labeler sells monitored drugs. A correction without a schedule may be a device."""
+    return bool(schedule) or source in ("directory", "earlier", "bulk")
+
+
+def device_of(labeler: str) -> Drug:
+    """Return the entry for all diabetes supplies of a labeler. They are reported at any supply, but not for animals."""
+    return Drug(labeler, "Diabetes supply", "", "device", "any_supply", for_animals=False, amounts=())
 
 
 async def knowledge_of(tx: Transaction, ndcs: Collection[str]) -> Knowledge:
@@ -166,7 +227,8 @@ async def contents(tx: Transaction) -> Contents:
     pages = paged(tx, "drugs.listed", page=10_000, after={"after": ("ndc", "")}, schedule="")
     entries = _by_number([row async for rows in pages for row in rows])
     last = await tx.row("drugs.last_change")
-    return Contents(entries, _by_number(await tx.rows("drugs.covered")), last["changed_at"] if last else "")
+    others = {row["ndc"]: OtherProduct(row["name"], row["kind"]) for row in await tx.rows("drugs.others")}
+    return Contents(entries, _by_number(await tx.rows("drugs.covered")), last["changed_at"] if last else "", others)
 
 
 def changes_between(before: Contents, after: Contents) -> Changes:
@@ -176,6 +238,8 @@ def changes_between(before: Contents, after: Contents) -> Changes:
         "drugs.put": [_values(entry) for ndc, entry in after.entries.items() if entry != before.entries.get(ndc)],
         "drugs.uncover": [(ndc,) for ndc, entry in before.covered.items() if entry != after.covered.get(ndc)],
         "drugs.cover": [_values(entry) for ndc, entry in after.covered.items() if entry != before.covered.get(ndc)],
+        "drugs.remove_other": [(ndc,) for ndc in before.others.keys() - after.others.keys()],
+        "drugs.put_other": [(ndc, *other) for ndc, other in after.others.items() if other != before.others.get(ndc)],
     }
     numbers = before.entries.keys() | after.entries.keys()
     has_other_drugs = any(in_force(before.entries, ndc) != in_force(after.entries, ndc) for ndc in numbers)
@@ -197,13 +261,13 @@ async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> 
 
 
 async def unmonitored_among(tx: Transaction, products: Collection[str]) -> dict[str, str]:
-    """Return the names of those products that the directory lists without a monitored substance."""
+    """Return the names of those products that the FDA lists without a monitored substance."""
     rows = await tx.rows("drugs.unmonitored", numbers=json.dumps(sorted(products))) if products else ()
     return {row["ndc"]: row["name"] for row in rows}
 
 
 async def all_unmonitored(tx: Transaction) -> dict[str, str]:
-    """Return the names of all products without a monitored substance."""
+    """Return the names of all products of the directory without a monitored substance."""
     return {row["ndc"]: row["name"] for row in await tx.rows("drugs.all_unmonitored")}
 
 
@@ -214,9 +278,14 @@ async def change_unmonitored(tx: Transaction, names: Mapping[str, str], *, no_lo
 
 
 async def last_loads(tx: Transaction) -> dict[Source, datetime]:
-    """Return when each source that has drugs in the table was last loaded."""
+    """Return when each source that has finished drugs in the table was last loaded."""
     (row,) = await tx.rows("drugs.last_loads")
-    return {source: as_moment(row[source]) for source in get_args(Source) if row[source]}
+    return {source: as_moment(row[source]) for source in get_args(Source) if source != "bulk" and row[source]}
+
+
+async def has_bulk(tx: Transaction) -> bool:
+    """Return whether the table has any of the FDA's unfinished drugs."""
+    return await tx.row("drugs.any_bulk") is not None
 
 
 async def dispensed(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:

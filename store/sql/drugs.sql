@@ -68,9 +68,34 @@ SELECT ndc, name FROM unmonitored_products
 -- name: unmonitored sqlite
 -- The products with these numbers that have no monitored substance.
 SELECT ndc, name FROM unmonitored_products WHERE ndc IN (SELECT value FROM json_each(:numbers))
+UNION ALL
+SELECT ndc, name FROM other_products WHERE ndc IN (SELECT value FROM json_each(:numbers)) AND kind = 'bulk'
 
 -- name: unmonitored postgres
 SELECT ndc, name FROM unmonitored_products WHERE ndc IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
+UNION ALL
+SELECT ndc, name FROM other_products
+WHERE ndc IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))) AND kind = 'bulk'
+
+-- name: others
+SELECT ndc, name, kind FROM other_products
+
+-- name: put_other
+INSERT INTO other_products (ndc, name, kind) VALUES (:ndc, :name, :kind)
+ON CONFLICT (ndc) DO UPDATE SET name = excluded.name, kind = excluded.kind
+
+-- name: remove_other
+DELETE FROM other_products WHERE ndc = :ndc
+
+-- name: of_labeler
+-- All that is listed of one labeler. Only monitored drugs have a source.
+SELECT ndc, source, schedule FROM drugs WHERE ndc > :labeler AND ndc <= :last
+UNION ALL SELECT ndc, source, schedule FROM covered_drugs WHERE ndc > :labeler AND ndc <= :last
+UNION ALL SELECT ndc, '', '' FROM unmonitored_products WHERE ndc > :labeler AND ndc <= :last
+UNION ALL SELECT ndc, '', '' FROM other_products WHERE ndc > :labeler AND ndc <= :last
+
+-- name: any_bulk
+SELECT ndc FROM drugs WHERE source = 'bulk' LIMIT 1
 
 -- name: last_loads
 -- When each source was last loaded, or NULL.

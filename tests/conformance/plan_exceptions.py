@@ -18,7 +18,7 @@ SMALL_TABLES = {
     "a few rows a day, month or year": "agency_lists inbox_tally record_months recovery_findings sweep_runs terms",
     "one row for each sender or queue": "backlog_turns queue_marks",
     "at most 50,000 rows a queue, and mostly none": "backlog",
-    "catalogs, which do not grow with use": "covered_drugs drugs publishers unmonitored_products",
+    "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
     "emptied within seconds or days": "flow journal_changes journal_notes sign_ins sweeps_begun",
 }
 

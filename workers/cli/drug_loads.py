@@ -7,9 +7,11 @@ from http.client import HTTPException
 from importlib import metadata
 from io import SEEK_END, BytesIO
 from pathlib import Path
+from tempfile import TemporaryFile
 from time import monotonic
 from typing import IO, Final
 from urllib.error import HTTPError
+from urllib.parse import urljoin
 from urllib.request import Request, urlopen
 
 from handlers.drugs.changes import Loaded
@@ -26,6 +28,8 @@ from workers.settings.verified_tls import refuse_unverified_address
 
 LIMITS: Final = ArchiveLimits(bytes_max=400 * 1024 * 1024)
 """Five times the unpacked directory of 2019."""
+_BULK_FILE: Final = "ndc_unfinished.zip"
+"""The FDA publishes it in the same folder as the directory."""
 _SILENCE_SECONDS: Final = 60
 _DOWNLOAD_SECONDS_MAX: Final = 3600
 _BLOCK_BYTES: Final = 256 * 1024
@@ -76,6 +80,21 @@ def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool)
         raise _failed(url, f"it ended after {into.tell():,} of {size:,} bytes")
 
 
+def download_bulk(directory_url: str, ndc_digits: int, *, exempt: Collection[str], quiet: bool) -> DrugFiles:
+    """Return the FDA's unfinished drugs, from the file beside the directory.
+
+    Raises:
+        PmpError: as ``download`` and ``read_stream``, or the file has something else.
+    """
+    files = DrugFiles(ndc_digits)
+    with TemporaryFile() as file:
+        download(urljoin(directory_url, _BULK_FILE), file, exempt=exempt, quiet=quiet)
+        read_stream(file, _BULK_FILE, files, quiet=quiet)
+    if files.bulk is None or not files.bulk.products:
+        raise Permanent(f"{_BULK_FILE} is not the FDA's list of unfinished drugs.")
+    return files.bulk
+
+
 def _check_address(url: str, exempt: Collection[str]) -> None:
     try:
         if not url.startswith(("http://", "https://")):
@@ -87,8 +106,8 @@ def _check_address(url: str, exempt: Collection[str]) -> None:
 
 def _failed(url: str, why: str) -> Transient:
     return Transient(
-        f"{url.partition('?')[0]} could not be downloaded: {why}. The table is unchanged. Try again later, or fetch the "
-        "file on another machine and run `pmp drugs load ndctext.zip`."
+        f"{url.partition('?')[0]} could not be downloaded: {why}. Nothing of it was loaded. Try again later, or fetch "
+        "the file on another machine and run `pmp drugs load FILE`."
     )
 
 
@@ -142,7 +161,7 @@ def _with_progress(lines: Iterator[str], file: IO[bytes], bar: Bar) -> Iterator[
 
 def print_report(files: DrugFiles, loaded: Loaded, *, dry_run: bool, details: bool, json: bool) -> None:
     """Print what was loaded, and what was completed, corrected or left out."""
-    if files.packages and not files.has_products and not loaded.number:
+    if files.packages and not (files.has_products or files.bulk or loaded.number):
         hint("warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt.")
     if len(files.examples) > loaded.number and not files.has_products:
         hint("warning: Examples are left out where a real drug has their NDC.")
@@ -153,6 +172,9 @@ def print_report(files: DrugFiles, loaded: Loaded, *, dry_run: bool, details: bo
         say(f"{loaded.number} monitored drugs {'would be ' if dry_run else ''}loaded.")
         if files.unmonitored:
             say(f"{len(files.unmonitored)} other products have no monitored substance.")
+        if files.bulk:
+            monitored, others = len(files.bulk.products), len(files.bulk.unmonitored)
+            say(f"Of the bulk ingredients, {monitored} have a monitored substance, and {others} have none.")
     if not (json and details):
         for line in _remark_lines(loaded.remarks, details=details):
             (hint if json else say)(line)

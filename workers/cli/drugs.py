@@ -13,17 +13,18 @@ from cyclopts import App, Parameter, validators
 from handlers.drugs import changes as drug_changes
 from handlers.drugs.products import completed, read_schedule
 from handlers.drugs.strengths import with_strengths
-from handlers.drugs.table import DrugFiles, entry_digits
+from handlers.drugs.table import DrugFiles, entry_digits, labeler_digits
 from handlers.drugs.unknown_drugs import unknown_drugs
-from messages.errors import Permanent
+from messages.errors import Permanent, PmpError, Transient
 from messages.values.identifiers import normalise_ndc
 from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug, in_force
 from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, existing_store, site_settings, store_to_change
-from workers.cli.drug_loads import download, print_report, read_file, read_stream, read_strengths_file
+from workers.cli.drug_loads import download, download_bulk, print_report, read_file, read_stream, read_strengths_file
 from workers.cli.output import hint, print_json, print_list, print_result, say
 from workers.factory import now
 from workers.local.example_drugs import add_examples
+from workers.settings import Settings
 
 app = App(name="drugs", help="Update, list or look up the drugs that must be reported.")
 
@@ -33,10 +34,13 @@ Details = Annotated[bool, Parameter(negative="", help="List every row that was c
 
 @app.command
 async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJson = False) -> None:
-    """Download the FDA's NDC directory and load it. Run this every week.
+    """Download the FDA's NDC directory and its bulk ingredients, and load them. Run this every week.
 
     Your corrections and discontinued products stay. If the download or the
     load fails, the table stays as it was. PMP_DRUG_DIRECTORY_URL names the file.
+
+    The bulk ingredients are in ndc_unfinished.zip, beside that file. If only
+    they fail, the directory is loaded, and the command then reports the failure.
     """
     settings = site_settings()
     files = DrugFiles(settings.programme.ndc_digits)
@@ -46,14 +50,38 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
             read_stream(file, "the download", files, quiet=json)
         if files.corrections or not files.products:
             raise Permanent("The download is not the FDA's directory. Check PMP_DRUG_DIRECTORY_URL.")
+        failure = _add_bulk(files, settings, quiet=json)
         loaded = await drug_changes.load(store, files, now=now(), dry_run=dry_run)
+        # A site's own copy of the directory may never have had the second file. Its weekly job must keep succeeding.
+        is_bulk_expected = _is_from_fda(settings) or await store.read(store_drugs.has_bulk)
     print_report(files, loaded, dry_run=dry_run, details=details, json=json)
+    if failure:
+        text = f"The directory {'would be' if dry_run else 'is'} loaded, but not the bulk ingredients. {failure}"
+        if is_bulk_expected:
+            raise Transient(text) if isinstance(failure, Transient) else Permanent(text)
+        hint(f"warning: {text}")
+
+
+def _add_bulk(files: DrugFiles, settings: Settings, *, quiet: bool) -> PmpError | None:
+    """Add the bulk ingredients, or return why that failed. The directory is of use without them."""
+    try:
+        files.bulk = download_bulk(
+            settings.drug_directory_url, files.ndc_digits, exempt=settings.unverified_hosts, quiet=quiet
+        )
+    except PmpError as error:
+        return error
+    return None
+
+
+def _is_from_fda(settings: Settings) -> bool:
+    return bool(settings.drug_directory_url == Settings.model_fields["drug_directory_url"].default)
 
 
 @app.command
 async def load(
     files: Annotated[
-        list[Path] | None, Parameter(help="ndctext.zip; or product.txt and package.txt; or CSV or Excel files.")
+        list[Path] | None,
+        Parameter(help="ndctext.zip and ndc_unfinished.zip, or the files in them; or CSV or Excel files."),
     ] = None,
     /,
     *,
@@ -67,7 +95,8 @@ async def load(
     If a file has an error, nothing is loaded, and the line is named.
 
     The directory is read as the FDA publishes it. It replaces the made-up
-    examples, but not your corrections. Discontinued products stay.
+    examples, but not your corrections. Discontinued products stay. The bulk
+    ingredients in ndc_unfinished.zip never replace a finished product.
 
     A CSV file has corrections, in the columns ndc, name, schedule, class,
     monitoring and for_animals. "monitoring" is over_48_hours or any_supply.
@@ -77,6 +106,9 @@ async def load(
     It can have three more columns: ingredient,strength,form. Examples are
     oxycodone,10 mg,tablet and fentanyl,25 mcg/h,patch. Patients' histories show
     them, and the daily amount of opioids is computed from them.
+
+    A CSV file with the column device_labeler names makers of diabetes supplies,
+    each by the first group of its NDCs.
     """
     if not files and not example:
         raise WrongUse("Name a file, or use --example.")
@@ -93,13 +125,16 @@ async def load(
 
 @app.command
 async def revert(
-    ndc: Annotated[str, Parameter(help="A product or a package, as in your CSV file.")], /, *, json: AsJson = False
+    ndc: Annotated[str, Parameter(help="A product, a package or a labeler of devices, as in your CSV file.")],
+    /,
+    *,
+    json: AsJson = False,
 ) -> None:
     """Take a correction back. The FDA's entry applies again, if there is one."""
     settings = site_settings()
-    digits = entry_digits(ndc, settings.programme.ndc_digits)
+    digits = entry_digits(ndc, settings.programme.ndc_digits) or labeler_digits(ndc, settings.programme.ndc_digits)
     if digits is None:
-        raise WrongUse("Write a product as 0093-0058, or a package as 0093-0058-01.")
+        raise WrongUse("Write a product as 0093-0058, a package as 0093-0058-01, or a labeler as 08290.")
     async with store_to_change(settings) as store:
         if not await drug_changes.take_back(store, digits, now=now()):
             raise Permanent(f"{digits} has no correction. `pmp drugs list --corrections` shows those that exist.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -13,8 +14,11 @@ from threading import Thread
 import pytest
 import structlog
 
+from tests.conformance.dispensing.test_drug_loads import oxycodone
+from tests.conformance.dispensing.test_expected_products import powder
 from tests.unit.messages.test_files import zipped
 from workers.cli import main
+from workers.settings import Settings
 
 SAMPLES = Path(__file__).parents[3] / "samples" / "drugs"
 Pmp = Callable[..., tuple[int, str, str]]
@@ -146,15 +150,21 @@ def test_a_wrong_strength_is_named(pmp, tmp_path, line, column):
 
 @pytest.fixture
 def served(monkeypatch):
-    """What a local server answers in place of the FDA's: status, body, and how many bytes it promises beyond that."""
+    """What a local server answers in place of the FDA's: status, body, and how many bytes it promises beyond that.
+
+    ``bulk`` is the body of ndc_unfinished.zip. Without it, that file is not found.
+    """
     answer = {}
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
-            self.send_response(answer["status"])
-            self.send_header("Content-Length", str(len(answer["body"]) + answer["missing"]))
+            status, body, missing = answer["status"], answer["body"], answer["missing"]
+            if self.path == "/ndc_unfinished.zip":
+                status, body, missing = 200 if "bulk" in answer else 404, answer.get("bulk", b""), 0
+            self.send_response(status)
+            self.send_header("Content-Length", str(len(body) + missing))
             self.end_headers()
-            self.wfile.write(answer["body"])
+            self.wfile.write(body)
 
         def log_message(self, *_):
             pass
@@ -188,6 +198,37 @@ def test_an_update_loads_the_directory_and_a_failed_one_leaves_the_table(pmp, se
         listed = json.loads(pmp("drugs", "list", "--schedule", schedule, "--json")[1])
         assert [one["ndc"] for one in listed] == ["999010001", "99901000110"]
     assert pmp("drugs", "list", "--schedule", "VI")[0] == 2
+
+
+def test_an_update_loads_the_bulk_ingredients_and_their_failure_spares_the_directory(pmp, served):
+    bulk = zipped({"unfinished_product.txt": powder("Testosterone").encode()})
+    served.update(status=200, body=(SAMPLES / "product.txt").read_bytes(), missing=0)
+    code, _, err = pmp("drugs", "update")
+    assert (code, "ndc_unfinished.zip" in err) == (0, True)  # this copy of the directory never had the file
+    served.update(bulk=bulk)
+    assert pmp("drugs", "update")[::2] == (0, "")
+    for no, (body, exit_code) in enumerate(((bulk[:-40], 1), (served["body"], 1), (None, 69))):
+        served.update(body=oxycodone(5, f"99912-00{no}").encode(), bulk=body)
+        if body is None:
+            del served["bulk"]
+        code, _, err = pmp("drugs", "update")
+        assert (code, "ndc_unfinished.zip" in err) == (exit_code, True)
+        assert "oxycodone" in pmp("drugs", "show", f"99912-00{no}-01")[1]
+        assert "Testosterone, Schedule III" in pmp("drugs", "show", "99911-001-01")[1]
+
+
+def test_an_update_from_the_default_address_fails_without_the_bulk_ingredients(pmp, served, monkeypatch):
+    monkeypatch.setattr(Settings.model_fields["drug_directory_url"], "default", os.environ["PMP_DRUG_DIRECTORY_URL"])
+    served.update(status=200, body=(SAMPLES / "product.txt").read_bytes(), missing=0)
+    assert (pmp("drugs", "update")[0], pmp("drugs", "show", "99901-001-10")[0]) == (69, 0)
+
+
+def test_a_labeler_of_devices_is_loaded_listed_and_taken_back(pmp, tmp_path):
+    (tmp_path / "devices.csv").write_text("device_labeler\n9922\n")
+    assert pmp("drugs", "load", str(SAMPLES / "product.txt"), "devices.csv")[0] == 0
+    assert json.loads(pmp("drugs", "show", "9922-0001-01", "--json")[1])["drug_class"] == "device"
+    assert "09922" in pmp("drugs", "list", "--corrections")[1]
+    assert (pmp("drugs", "revert", "09922")[0], pmp("drugs", "show", "9922-0001-01")[0]) == (0, 1)
 
 
 def test_doubtful_rows_are_named(pmp, tmp_path):
