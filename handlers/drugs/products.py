@@ -108,6 +108,14 @@ def judge_product(ndc: str, row: Mapping[str, str | None]) -> Judgement:
     )
 
 
+def judge_bulk(ndc: str, row: Mapping[str, str | None]) -> Judgement:
+    """Return what a row of the FDA's ``unfinished_product.txt`` is. Its strength is a purity or a drum's content: no dose."""
+    verdict, drug, notes = judge_product(ndc, row)
+    if drug is not None:
+        drug = replace(drug, composition=drug.composition._replace(strength=""), amounts=())
+    return Judgement(verdict, drug, tuple(note for note in notes if note.kind != "strength"))
+
+
 def _lacking(found: Sequence[Substance], named: Sequence[Substance]) -> str:
     """Return a scheduled substance of the name that the list of substances contradicts, or an empty text.
 
@@ -247,6 +255,16 @@ def is_identified(drug: Drug) -> bool:
     if substances_in(text):
         return not drug.schedule or len(read_names(text)) == 1
     return not suspect_word(text) and (not drug.schedule or not _CLEAR_CLASSES.isdisjoint(words_of(drug.drug_class)))
+
+
+def is_gabapentinoid(drug: Drug) -> bool:
+    """Tell whether the drug has gabapentin or pregabalin."""
+    return any(substance.name in ("gabapentin", "pregabalin") for substance in _substances_of(drug))
+
+
+def is_buprenorphine(drug: Drug) -> bool:
+    """Tell whether the drug has buprenorphine, alone or with naloxone."""
+    return any(substance.name == "buprenorphine" for substance in _substances_of(drug))
 
 
 def _substances_of(drug: Drug) -> tuple[Substance, ...]:
