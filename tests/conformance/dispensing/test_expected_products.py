@@ -19,8 +19,9 @@ from tests.conformance.dispensing.test_drug_loads import (
     strengths,
     take_back,
 )
+from tests.conformance.history.test_report import projected, report
 from tests.helpers.databases import rows
-from tests.helpers.records import NOW, bring, record
+from tests.helpers.records import NOW, bring, envelope, handle, receive, record
 
 STRIPS, LANCETS, SENSOR = "00193727735", "00193658621", "99922000101"
 UNFINISHED = (
@@ -130,3 +131,45 @@ async def test_a_newer_list_and_a_correction_reach_a_bulk_ingredient(store):
     assert await strengths(store, PACKAGE) == ["10 mg"]
     await take_back(store, PRODUCT)
     assert await known_as(store, PACKAGE) == ["Morphine"]
+
+
+async def test_a_device_gets_no_warning_from_the_checks_of_a_record(store):
+    await load(store, oxycodone(5))
+
+    async def warned_fields(ndc):
+        message = envelope(record(ndc, product_id=ndc, filled_on=NOW.date()))
+
+        async def unit(tx):
+            return await handle(tx, message, await receive(tx, message))
+
+        return [warning["field"] for warning in (await store.write(unit)).result.get("warnings", ())]
+
+    assert [await warned_fields(ndc) for ndc in (STRIPS, SENSOR)] == [[], ["product_id"]]
+
+
+async def test_every_reader_sees_a_device_without_a_caution_and_it_raises_no_duty(store):
+    await load(store, oxycodone(5))
+    await bring(store, record(product_id=STRIPS, details={"schedule": "02"}))
+    await projected(store)
+    for audience in ("treating", "investigator", "patient"):
+        found = await report(store, audience)
+        assert ([(fill.drug, fill.schedule) for fill in found.fills], found.cautions) == ([("Diabetes supply", "")], ())
+    assert await rows(store, "SELECT 1 FROM treatments") == []
+
+
+@pytest.mark.parametrize(
+    ("substance", "schedule", "drug_class", "cautions"),
+    [("Testosterone", "III", "other", []), ("Morphine", "II", "opioid", ["unknown_dose"])],
+)
+async def test_a_compound_has_the_schedule_and_class_of_its_bulk_ingredients(
+    store, substance, schedule, drug_class, cautions
+):
+    await load(store, powder(substance), powder("Baclofen", "99911-002"))
+    ingredients = [
+        {"number": no, "product_id": f"99911000{no}01", "quantity": "0.6", "dosage_units": "03"} for no in (1, 2)
+    ]
+    await bring(store, record(product_id="99999999999", product_qualifier="06", ingredients=ingredients))
+    found = await report(store)
+    (fill,) = found.fills
+    assert (fill.drug, fill.schedule, fill.drug_class) == (f"Compound of {substance.lower()}", schedule, drug_class)
+    assert (fill.mme_per_day, [caution.code for caution in found.cautions]) == (None, cautions)
