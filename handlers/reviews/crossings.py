@@ -3,26 +3,46 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import date
+from itertools import product
+from typing import NamedTuple
 
 from handlers.patients.lookup import PatientLookup
 from handlers.patients.namesakes import differing_in
-from handlers.patients.originals import read_original
-from handlers.patients.persons import known_under
+from handlers.patients.together import counted_together
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of, counted_days, switched_on
 from handlers.reviews.refills import with_refills
-from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
+from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_for_alerts
 from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
 from store.dispensing.drugs import knowledge_of
 from store.dispensing.extracts import is_imported
-from store.patients.alerts import Crossing
+from store.patients import alerts
+from store.patients.alerts import Basis, Crossing
 from store.reviews import supplies, treatments
-from store.reviews.treatments import PatientRecord, RecordKey, Treatment, month_of
+from store.reviews.treatments import RecordKey, Treatment, month_of
 
-_SCHEDULES_EDITION, _ALERTS_EDITION = "2", "2"
+_SCHEDULES_EDITION, _ALERTS_EDITION = "2", "3"
+
+
+class _Fill(NamedTuple):
+    """A supply that alerts count. ``is_earlier`` if an earlier release has judged it."""
+
+    patient_id: str
+    supply: Supply
+    row: Row
+    is_imported: bool
+    is_earlier: bool
+
+
+class _Group(NamedTuple):
+    """The fills of persons who count together."""
+
+    persons: Sequence[str]
+    fills: Mapping[RecordKey, _Fill]
+    is_doubtful: bool = False
 
 
 def rules_of(policy: Policy) -> str:
@@ -33,81 +53,151 @@ def rules_of(policy: Policy) -> str:
 async def crossings_of(
     tx: Transaction, whose: PatientLookup, since: Mapping[str, str], courses: Iterable[Treatment], policy: Policy
 ) -> list[Crossing]:
+    """Return the crossings of ``crossings_with_bases`` that begin an alert."""
+    found = await crossings_with_bases(tx, whose, since, courses, policy)
+    return sorted(crossing for crossing, basis in found.items() if basis.fills != "continued")
+
+
+async def crossings_with_bases(
+    tx: Transaction,
+    whose: PatientLookup,
+    since: Mapping[str, str],
+    courses: Iterable[Treatment],
+    policy: Policy,
+    linked: Collection[str] = (),
+) -> dict[Crossing, Basis]:
     """Return the thresholds that each patient's supplies crossed since a day.
 
     ``courses`` are those counted before. One that still runs is read from its beginning, because each refill may wait.
+    The ``linked`` patients may be one person with another of them, so all are read from the same day.
     """
     if not any(switched_on(policy)) or not since:
-        return []
-    window, earliest = policy.alert_window_days, dict(since)
+        return {}
+    earliest = dict(since)
     for course in courses:
         if course.ends_on >= since[course.patient_id]:
             earliest[course.patient_id] = min(earliest[course.patient_id], course.began_on)
+    earliest |= dict.fromkeys(linked, min((earliest[patient] for patient in linked), default=""))
+    groups = await _groups(tx, await _fills_since(tx, whose, earliest, policy))
+    return {
+        crossing: basis
+        for crossing, basis in _crossings(groups, since, policy)
+        if crossing.raised_on >= since[crossing.patient_id]
+    }
+
+
+async def _fills_since(
+    tx: Transaction, whose: PatientLookup, earliest: Mapping[str, str], policy: Policy
+) -> dict[RecordKey, _Fill]:
+    """Return the fills that may count on each patient's day or later."""
+    window = policy.alert_window_days
     reach = max(REACH_DAYS, window)
     months = {key: month_of(day and plus(day, -reach)) for key, day in whose.by_key(earliest).items()}
-    owned = [
-        (patient, one)
-        for one in await treatments.records_since(tx, months)
-        if one.has_duty and (patient := whose.owner_of(one)) is not None and may_count(one, earliest[patient], window)
-    ]
-    known = await knowledge_of(tx, {ndc for _, one in owned for ndc in one.products})
-    sent = await supplies.as_sent(tx, [one.key for _, one in owned])
-    persons = await _persons_of(tx, owned, sent)
-    by_person: dict[tuple[str, str], list[Supply]] = defaultdict(list)
-    for patient, one in owned:
-        if (row := sent.get(one.key)) is not None:
-            supply = supply_of(
-                one, row["original"], read_original(row["original"]), known, reported_on(row, policy.zone)
-            )
-            by_person[patient, persons.get(one.key, patient)].append(supply)
-    imported = {key for key, row in sent.items() if is_imported(row["said_at"])}
-    return [
-        Crossing(patient, alert.rule, alert.raised_on.isoformat(), prescriber)
-        for (patient, _), found in by_person.items()
-        for alert in _new_alerts(found, imported, since[patient], policy)
-        for prescriber in sorted(alert.prescribers)
-    ]
+    owned = {
+        record.key: (patient, record)
+        for record in await treatments.records_since(tx, months)
+        if (patient := whose.owner_of(record)) is not None and may_count(record, earliest[patient], window)
+    }
+    known = await knowledge_of(tx, {ndc for _, record in owned.values() for ndc in record.products})
+    sent, earlier_seq, zone = await supplies.as_sent(tx, owned), await alerts.earlier_seq(tx), policy.zone
+    return {
+        key: _Fill(patient, supply, row, is_imported(row["said_at"]), row["seq"] <= earlier_seq)
+        for key, (patient, record) in owned.items()
+        if (row := sent.get(key)) is not None and (supply := supply_for_alerts(record, row, known, zone))
+    }
 
 
-def _new_alerts(
-    found: Sequence[Supply], imported: Collection[RecordKey], since_on: str, policy: Policy
-) -> list[ClinicalAlert]:
-    """Return the alerts since a day, without those that imported fills alone caused: the earlier system has told of them.
+async def _groups(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> list[_Group]:
+    """Return the fills that count together (rule 82). Most patients are written alike everywhere, and count alone."""
+    by_patient: dict[str, dict[RecordKey, _Fill]] = defaultdict(dict)
+    for key, fill in fills.items():
+        by_patient[fill.patient_id][key] = fill
+    uniform = [patient for patient, own in by_patient.items() if _is_written_alike(own.values())]
+    groups = []
+    for together in await counted_together(tx, by_patient, uniform=uniform):
+        records = (entry.record for person in together.persons for entry in person.entries)
+        persons = [person.patient_id for person in together.persons]
+        groups.append(_Group(persons, {key: fills[key] for key in records if key in fills}, together.is_doubtful))
+    for group in groups:
+        for key, fill in group.fills.items():
+            by_patient[fill.patient_id].pop(key, None)
+    return groups + [_Group([patient], rest) for patient, rest in by_patient.items() if rest]
+
+
+def _is_written_alike(fills: Collection[_Fill]) -> bool:
+    entries = differing_in(fill.row for fill in fills) if len(fills) > 1 else ()
+    return len({(entry.traits, entry.zip, entry.original("PAT12")) for entry in entries}) <= 1
+
+
+def _crossings(groups: Iterable[_Group], since: Mapping[str, str], policy: Policy) -> Iterator[tuple[Crossing, Basis]]:
+    """Yield each alert once for a prescriber, however many groups reach it. On one day, a group without doubt goes first."""
+    found = [(alert, group, crossings) for group in groups for alert, crossings in _of_group(group, since, policy)]
+    found.sort(key=lambda entry: (entry[0].raised_on, entry[1].is_doubtful, entry[1].persons))
+    runs_until: dict[tuple[str, str, str], date] = {}
+    for alert, group, crossings in found:
+        told = set()
+        for prescriber, person in product(alert.prescribers, group.persons):
+            last_on = runs_until.get((alert.rule, prescriber, person), date.min)
+            if last_on >= alert.raised_on:
+                told.add(prescriber)
+            runs_until[alert.rule, prescriber, person] = max(last_on, alert.last_on)
+        yield from ((crossing, basis) for crossing, basis in crossings if crossing.prescriber not in told)
+
+
+def _of_group(
+    group: _Group, since: Mapping[str, str], policy: Policy
+) -> Iterator[tuple[ClinicalAlert, list[tuple[Crossing, Basis]]]]:
+    """Yield the alerts that last until the patients' day or longer, each with its crossings.
+
+    A crossing stands under the patient for whom the prescriber wrote. So nobody learns the name in another record.
+    """
+    raised = _alerts_of(group.fills, policy)
+    if not raised:
+        return
+    fills = group.fills.values()
+    first_day = min(since[fill.patient_id] for fill in fills)
+    is_plain = len({fill.patient_id for fill in fills}) == 1 and not any(fill.is_earlier for fill in fills)
+    placed = [] if is_plain else with_refills(fill.supply for fill in fills)
+    written_for = {fill.supply.prescriber: fill.patient_id for fill in fills}
+    for alert in (alert for alert in raised if alert.last_on.isoformat() >= first_day):
+        counted = [(day, group.fills[supply.key]) for day, supply in _starts(alert, placed, policy)]
+        patients = written_for | {fill.supply.prescriber: fill.patient_id for _, fill in reversed(counted)}
+        new_days = (day for day, fill in counted if not fill.is_earlier and not fill.is_imported)
+        new_on = alert.raised_on if is_plain else next(new_days, None)
+        bases = {new_on: Basis(group.is_doubtful, "continued")} if new_on else {}
+        bases[alert.raised_on] = Basis(group.is_doubtful, "new" if new_on == alert.raised_on else "earlier")
+        crossings = [
+            (Crossing(patients[prescriber], alert.rule, day.isoformat(), prescriber), basis)
+            for prescriber, (day, basis) in product(alert.prescribers, bases.items())
+        ]
+        yield alert, crossings
+
+
+def _alerts_of(fills: Mapping[RecordKey, _Fill], policy: Policy) -> list[ClinicalAlert]:
+    """Return the alerts without those that imported fills alone caused: the earlier system has told of them.
 
     Such an alert is raised on the first day on which a fill that was sent here counts, if the threshold is still crossed.
     """
-    since = date.fromisoformat(since_on) if since_on else date.min
-    if not any(one.key in imported for one in found):
-        return alerts_of(found, policy, since)
-    own = [one for one in with_refills(found) if one.key not in imported]
-    alerts = []
+    found = [fill.supply for fill in fills.values()]
+    if not any(fill.is_imported for fill in fills.values()):
+        return alerts_of(found, policy)
+    own = [supply for supply in with_refills(found) if not fills[supply.key].is_imported]
+    raised = []
     for alert in alerts_of(found, policy) if own else ():
-        starts = [
-            (max(days[0], alert.raised_on), one.prescriber)
-            for one in own
-            if (days := counted_days(alert.rule, one, policy))
-            and days[0] <= alert.last_on
-            and alert.raised_on <= days[1]
-        ]
-        if starts and (raised_on := min(starts)[0]) >= since:
-            prescribers = alert.prescribers | {prescriber for day, prescriber in starts if day == raised_on}
-            alerts.append(ClinicalAlert(alert.rule, raised_on, prescribers, alert.last_on))
-    return alerts
+        if starts := _starts(alert, own, policy):
+            raised_on = starts[0][0]
+            prescribers = alert.prescribers | {supply.prescriber for day, supply in starts if day == raised_on}
+            raised.append(ClinicalAlert(alert.rule, raised_on, prescribers, alert.last_on))
+    return raised
 
 
-async def _persons_of(
-    tx: Transaction, owned: Iterable[tuple[str, PatientRecord]], sent: Mapping[RecordKey, Row]
-) -> Mapping[RecordKey, str]:
-    """Return the person of each record as a report separates them (rule 82).
-
-    That needs all records of a patient. So a patient is left out if these records all describe the same person.
-    """
-    rows: dict[str, list[Row]] = defaultdict(list)
-    for patient, record in owned:
-        if record.key in sent:
-            rows[patient].append(sent[record.key])
-    keys: set[str] = set()
-    for entries in map(differing_in, rows.values()):
-        if len({(one.traits, one.zip) for one in entries}) > 1:
-            keys.update(one.key for one in entries)
-    return {entry.record: one.patient_id for one in await known_under(tx, keys) for entry in one.entries}
+def _starts(alert: ClinicalAlert, placed: Iterable[Supply], policy: Policy) -> list[tuple[date, Supply]]:
+    """Return the supplies that count while an alert lasts, each with its first day in it, the earliest first."""
+    starts = [
+        (max(days[0], alert.raised_on), supply)
+        for supply in placed
+        if (days := counted_days(alert.rule, supply, policy))
+        and days[0] <= alert.last_on
+        and alert.raised_on <= days[1]
+    ]
+    return sorted(starts, key=lambda start: start[0])

@@ -16,16 +16,16 @@ from dataclasses import dataclass, field
 from datetime import date
 
 from handlers.patients.keys import Person, is_animal, patient_key
-from handlers.patients.lookup import concerned_by
+from handlers.patients.lookup import PatientLookup, concerned_by
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import switched_on
-from handlers.reviews.crossings import crossings_of, rules_of
+from handlers.reviews.crossings import crossings_with_bases, rules_of
 from handlers.reviews.schedules import Supplied, with_schedules
 from handlers.reviews.treatments import course_of, join, plus, with_reviews
 from store.contract import Row, Transaction
-from store.patients import alerts, patients
-from store.patients.alerts import Crossing
+from store.patients import alerts, patients, proposals
+from store.patients.alerts import Basis, Crossing
 from store.reviews import projection_progress, reviews, treatments
 from store.reviews.reviews import Review
 from store.reviews.treatments import Mark, PatientRecord, RecordKey, Treatment, month_of
@@ -59,6 +59,7 @@ class Counted:
     alerts_since: Mapping[str, str] = field(default_factory=dict)
     """The day from which each patient's alerts are replaced."""
     alerts: Sequence[Crossing] = ()
+    bases: Mapping[Crossing, Basis] = field(default_factory=dict)
 
 
 async def write(tx: Transaction, counted: Counted, *, today: date) -> None:
@@ -66,7 +67,7 @@ async def write(tx: Transaction, counted: Counted, *, today: date) -> None:
     await treatments.replace(tx, counted.before, counted.after)
     await treatments.mark_since(tx, counted.marks)
     if counted.alerts_since:
-        await alerts.replace_crossings(tx, counted.alerts_since, counted.alerts, noticed_on=today)
+        await alerts.replace_crossings(tx, counted.alerts_since, counted.alerts, noticed_on=today, bases=counted.bases)
 
 
 def record_in(row: Row) -> PatientRecord:
@@ -151,9 +152,7 @@ def _first_days(records: Iterable[PatientRecord]) -> dict[str, str]:
 
 async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -> Counted:
     """Count patients again, each since the day of the mark. Courses that ended before that day stay."""
-    marked = {one.patient_key: one.since_on for one in marks}
-    whose = await concerned_by(tx, marked)
-    days = whose.since(marked)
+    whose, days, linked = await _concerned(tx, {one.patient_key: one.since_on for one in marks}, policy)
     before = await treatments.of_patients(tx, days)
     begins: dict[Pair, str] = {}
     earliest = dict(days)
@@ -170,7 +169,28 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
     reviewed = _by_pair((patient, review) for review in found for patient in whose.reviewed_patients(review))
     after = _courses((), counted, reviewed, policy)
     after += [one for one in before if one.ends_on < days[one.patient_id]]
-    return Counted(before, after, alerts_since=days, alerts=await crossings_of(tx, whose, days, before, policy))
+    bases = await crossings_with_bases(tx, whose, days, before, policy, linked)
+    return Counted(before, after, alerts_since=days, alerts=[*bases], bases=bases)
+
+
+async def _concerned(
+    tx: Transaction, marked: dict[str, str], policy: Policy
+) -> tuple[PatientLookup, Mapping[str, str], set[str]]:
+    """Return the patients to count, the day of each, and those who may be one person with another of them.
+
+    A fill under one key may change the alerts under another. So patients whose merging is proposed are counted together.
+    """
+    while True:
+        whose = await concerned_by(tx, marked)
+        days = whose.since(marked)
+        pairs = await proposals.open_pairs(tx, days) if any(switched_on(policy)) else set()
+        shared = earliest_days(
+            (patient, days[other]) for pair in pairs for patient in pair for other in pair if other in days
+        )
+        wider = earliest_days([*marked.items(), *shared.items()])
+        if wider == marked or shared.items() <= days.items():
+            return whose, days, shared.keys() & days.keys()
+        marked = wider
 
 
 def _courses(

@@ -44,7 +44,9 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
         yield
 
 
-def _send_alert_digest(context: Context, prescriber: Prescriber, noticed_on: date, counts: Sequence[CrossingCount]) -> None:
+def _send_alert_digest(
+    context: Context, prescriber: Prescriber, noticed_on: date, counts: Sequence[CrossingCount]
+) -> None:
     doubtful = sum(count.doubtful for count in counts)
     context.notify(
         "review.alert_digest",

@@ -23,6 +23,7 @@ from tests.helpers.histories import Office
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW
 from workers.history_page.page import answer_page
+from workers.scheduling.projection import TreatmentsProjection
 
 EACH, ML, GRAMS = "01", "02", "03"
 PRIVATE_PAY = "01"
@@ -132,7 +133,9 @@ class Clinic:
 
     async def alerted(self):
         """Return each alert as its rule, the prescriber's number, and whether it says "if these are one person"."""
-        await self.office.read_all()
+        projection = TreatmentsProjection(self.office.store, self.office.programme, lambda: self.office.now, "one")
+        while await projection.run_once() or not await projection.is_done():  # when idle, it links other spellings
+            pass
         numbers = {self._dea(number): number for number in range(len(_PRESCRIBERS))}
         raised = await rows(self.office.store, "SELECT rule, prescriber, is_doubtful FROM clinical_alerts")
         return sorted((rule, numbers[dea], bool(is_doubtful)) for rule, dea, is_doubtful in raised if dea in numbers)

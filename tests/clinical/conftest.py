@@ -37,7 +37,7 @@ def shared_store(request, tmp_path_factory):
             where = str(create_tables(folder / "pmp.db"))
         else:
             where = stack.enter_context(fresh_database(request.getfixturevalue("postgres")))
-        load = [Path(sys.executable).with_name("pmp"), "drugs", "load", _FDA / "product.txt", _FDA / "package.txt"]
+        load = [Path(sys.executable).with_name("pmp"), "drugs", "load", *sorted(_FDA.iterdir(), reverse=True)]
         subprocess.run(load, env=os.environ | {"PMP_STORE": where}, cwd=folder, check=True)
         yield where
 

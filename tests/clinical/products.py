@@ -1,6 +1,7 @@
 """The real products of the stories, by the name on their label.
 
-``fda/`` has their rows of the National Drug Code Directory of April 2019, unchanged and with their gaps.
+``fda/`` has their rows of the National Drug Code Directory of April 2019, unchanged and with their gaps, and of the list of
+unfinished drugs of 2018.
 Source: US Food and Drug Administration; public domain.
 """
 
@@ -59,6 +60,8 @@ SUBLOCADE_300 = "12496030001"
 SUBOXONE_2 = "12496120203"
 SUBOXONE_8 = "12496120803"
 TAPENTADOL_75 = "24510007501"
+TEST_STRIPS = "00193727735"  # a device, which the directory lacks
+TESTOSTERONE_POWDER = "38779016303"
 TRAMADOL_50 = "00093005801"
 XTAMPZA_27 = "24510013010"
 ZOLPIDEM_10 = "00024542131"

@@ -8,8 +8,6 @@ from tests.clinical.reading import MANY, MME, OVERLAP, assessed, cautions, in_or
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
-TEST_STRIPS, TESTOSTERONE_POWDER = "00193727735", "38779016303"
-
 
 def facts(report):
     return {fact.code for fact in report.facts or ()}
@@ -76,7 +74,10 @@ async def test_one_field_does_not_hide_an_opioid_with_a_benzodiazepine(clinic, o
     clinic.patient |= licensed("555018274") | {"phone": "8605550174"}
     await clinic.fill(p.OXYCODONE_15, 120, 30, -3)
     await clinic.fill(p.ALPRAZOLAM_HALF, 60, 30, -3, pharmacy=1, prescriber=1, patient=other)
-    assert [alert for alert in await clinic.alerted() if alert[0] == OVERLAP] == [(OVERLAP, 0, False), (OVERLAP, 1, False)]
+    assert [alert for alert in await clinic.alerted() if alert[0] == OVERLAP] == [
+        (OVERLAP, 0, False),
+        (OVERLAP, 1, False),
+    ]
     assert assessed(await clinic.report(), OVERLAP) == ("reached", 4)
 
 
@@ -180,14 +181,14 @@ async def test_diabetes_supplies_cause_no_caution(clinic, insulin_days, strip_da
     for on in insulin_days:
         await clinic.fill(p.BASAGLAR_PEN, 15, 90, on, prescriber=1, dosage_units=ML)
     for on in strip_days:
-        await clinic.fill(TEST_STRIPS, 300, 90, on, prescriber=1)
+        await clinic.fill(p.TEST_STRIPS, 300, 90, on, prescriber=1)
     report = await calm_report(clinic)
-    assert [fill.ndc for fill in report.fills if fill.is_device] == [TEST_STRIPS] * len(strip_days)
+    assert [fill.ndc for fill in report.fills if fill.is_device] == [p.TEST_STRIPS] * len(strip_days)
 
 
 async def test_a_cream_of_testosterone_powder_is_no_possible_opioid(clinic):
     await clinic.fill(p.HYDROCODONE_5_ACETAMINOPHEN, 12, 3, -1)
-    await clinic.compound(30, GRAMS, 30, -20, (TESTOSTERONE_POWDER, 0.6, GRAMS))
+    await clinic.compound(30, GRAMS, 30, -20, (p.TESTOSTERONE_POWDER, 0.6, GRAMS))
     report = await calm_report(clinic)
     assert [fill.schedule for fill in report.fills if fill.is_compound] == ["III"]
     assert says(report, "testosterone")
