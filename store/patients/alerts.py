@@ -143,11 +143,25 @@ async def replace_crossings(
     rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(since)))
     before = {Crossing._make(row[:4]): _Notice._make(row[4:]) for row in rows}
     found = {crossing: bases.get(crossing, Basis()) for crossing in crossings}
-    after = _replaced(before, since, found, noticed_on.isoformat())
+    after = _replaced(await _after_merges(tx, before, found), since, found, noticed_on.isoformat())
     for gone, _ in sorted(before.items() - after.items()):
         await tx.run("alerts.drop_clinical", **gone._asdict())
     added = sorted(after.items() - before.items())
     await tx.insert_all("alerts.raise_clinical", [(*crossing, *notice) for crossing, notice in added])
+
+
+async def _after_merges(
+    tx: Transaction, before: Mapping[Crossing, _Notice], found: Collection[Crossing]
+) -> dict[Crossing, _Notice]:
+    """Return the stored alerts, also under the patient into whom theirs was merged. So a merge sends none again."""
+    new = {crossing[1:] for crossing in found if crossing not in before}
+    moved = {}
+    for crossing, notice in before.items():
+        if crossing[1:] in new and crossing not in found:
+            merged = crossing._replace(patient_id=await patients.patient_of(tx, crossing.patient_id))
+            if merged in found:
+                moved[merged] = notice
+    return {**moved, **before}
 
 
 def _replaced(

@@ -46,7 +46,7 @@ async def test_rule_29_a_slip_in_the_last_name_hides_nothing(william):
 async def test_a_slip_in_the_birth_date_hides_nothing(william):
     william.patient["date_of_birth"] = "1962-04-17"
     await both_drugs(william, {"date_of_birth": "1962-04-18"})
-    assert await william.alerted() == to_both(is_doubtful=False)
+    assert await william.alerted() == to_both(is_doubtful=True)
 
 
 async def test_a_nickname_is_counted_with_doubt_under_the_name_that_each_prescriber_knows(william):

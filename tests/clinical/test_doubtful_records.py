@@ -12,7 +12,7 @@ from handlers.patients.duplicates import compare_new
 from messages.patient import PatientMergeDeclined
 from tests.clinical import products as p
 from tests.clinical.clinic import day
-from tests.clinical.reading import MME, as_fhir, assert_no_all_clear, assessed, cautions, says, today
+from tests.clinical.reading import MME, OVERLAP, as_fhir, assert_no_all_clear, assessed, cautions, says, today
 from tests.clinical.test_whose_fills import HIGH, LOW, STAMFORD, licensed, two_records
 from tests.conformance.history.test_proposals import ADMINISTRATOR
 from tests.helpers.databases import rows
@@ -47,18 +47,18 @@ async def test_namesakes_raise_no_alert_together_until_they_are_declared_one_per
     assert await clinic.alerts() == {"opioid_with_benzodiazepine"}
 
 
-async def test_a_namesake_gets_her_own_alert(clinic):
+async def test_a_namesake_at_one_address_gets_her_own_alert_and_one_with_doubt(clinic):
     await clinic.fill(p.OXYCODONE_30, 120, 30, -5, patient={"middle_name": "Ann"})
     await clinic.fill(p.ALPRAZOLAM_HALF, 60, 30, -4, prescriber=1, patient={"middle_name": "Rose"})
-    assert await clinic.alerts() == {MME}
+    assert await clinic.alerted() == [(MME, 0, False), (OVERLAP, 0, True), (OVERLAP, 1, True)]
 
 
-@pytest.mark.parametrize(("other", "expected"), [("Rose", set()), ("A", {"opioid_with_benzodiazepine"})])
-async def test_an_old_record_decides_for_alerts_whether_a_fill_fits_two_persons(clinic, other, expected):
+@pytest.mark.parametrize(("other", "is_doubtful"), [("Rose", True), ("A", False)])
+async def test_an_old_record_decides_for_alerts_whether_a_fill_fits_two_persons(clinic, other, is_doubtful):
     await clinic.fill(p.OXYCODONE_5, 30, 30, -700, patient={"middle_name": other})
     await clinic.fill(p.MORPHINE_ER_30, 60, 30, -5, patient={"middle_name": "Ann"})
     await clinic.fill(p.ALPRAZOLAM_HALF, 60, 30, -4, prescriber=1)
-    assert await clinic.alerts() == expected
+    assert await clinic.alerted() == [(OVERLAP, 0, is_doubtful), (OVERLAP, 1, is_doubtful)]
 
 
 async def test_a_day_sold_after_the_day_reported_counts_for_neither_alerts_nor_reports(clinic):

@@ -20,7 +20,9 @@ async def _mailed_next_morning(site):
     """Return the number of alerts in each e-mail."""
     await site.project()
     site.clock.now += timedelta(days=1)
-    mails = await Bench(site.store, site.processor.programme).sweep(site.clock.now.date(), "clinical_alerts")
+    today = site.clock.now.date()
+    mails = await Bench(site.store, site.processor.programme).sweep(today, "clinical_alerts")
+    await change(site.store, f"INSERT INTO sweep_runs VALUES ('clinical_alerts', '{today}', '{today}', 'one', 0)")
     return [mail.facts["alert_count"] for mail in mails]
 
 

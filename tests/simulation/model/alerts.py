@@ -39,7 +39,11 @@ class Alerts:
     _seen: dict[str, list[Line]] = field(default_factory=dict)
 
     def notice(self, at: datetime, lines: Iterable[Line]) -> None:
-        """Update the crossings. One that disappears and comes back is new."""
+        """Update the crossings. One that disappears and comes back is new. One that moves with a merge is not."""
+        for crossing in [*self.noticed_on]:
+            if (into := self.patients.of(crossing[0])) != crossing[0]:
+                self.noticed_on.setdefault((into, *crossing[1:]), self.noticed_on.pop(crossing))
+                self._seen[into] = []
         by_patient: dict[str, list[Line]] = {}
         for line in lines:
             if line.ndc != NALOXONE:
