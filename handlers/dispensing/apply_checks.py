@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
 
 from handlers.dispensing.json_records import LIST_VERSION
 from handlers.dispensing.parsing import Detail, ReadSubmission, Run
-from handlers.dispensing.register_checks import UNKNOWN_VOIDED, RegisterChecks, Source
+from handlers.dispensing.register_checks import REPORTED_TWICE, UNKNOWN_VOIDED, RegisterChecks, Source
 from messages.asap.faults import Fault, Finding, Ledger, Subject, printable
 from messages.asap.report import FileReport
 from messages.record_layout import with_json_names
-from store.dispensing.dispensations import Content, with_marks
+from store.dispensing.dispensations import Content, Identity, with_marks
 from store.dispensing.submissions import OpenError, correction_key
 
 
@@ -30,7 +30,7 @@ class StoredRun:
 class CheckedSubmission:
     """A submission with the store's checks: the records to store, and the report with all faults.
 
-    Nothing is stored of the pharmacies in ``barred``. Storing the records can find more faults (``note_unknown``, ``note_void``).
+    Nothing is stored of the pharmacies in ``barred``. Storing the records can find more faults (the ``note_`` methods).
     """
 
     def __init__(self, read: ReadSubmission, register_checks: RegisterChecks, sources: Sequence[Source]) -> None:
@@ -85,6 +85,18 @@ class CheckedSubmission:
             self._reject(pharmacy, content, "R29")
         else:
             self._with_warnings[pharmacy] += fault is not None and not content.warnings
+
+    def note_repeating(self, identities: Iterable[Identity]) -> None:
+        """Note the new records that may report a fill twice (check R32)."""
+        unnoted = set(identities)
+        for run in self.runs:
+            if not unnoted or run.status != "new":
+                continue
+            for content, line in zip(run.contents, run.lines, strict=True):
+                if content[:6] in unnoted:
+                    unnoted.remove(content[:6])
+                    self._report((REPORTED_TWICE,), run.pharmacy, content, line)
+                    self._with_warnings[run.pharmacy] += not content.warnings
 
     def note_void(self, findings: Mapping[str, Finding], *, voided: int) -> None:
         """Note why a void did not withdraw the whole transaction (check R29, rules 49 and 61)."""

@@ -21,6 +21,7 @@ from handlers.dispensing.json_records import (
 )
 from handlers.dispensing.parsing import Detail, check_rules
 from handlers.dispensing.register_checks import (
+    REPORTED_TWICE,
     UNKNOWN_VOIDED,
     RegisterChecks,
     load_register_checks,
@@ -65,6 +66,9 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
             continue
         for record in run:
             outcomes[record.context.seq] = await _one_record(record)
+    for record in await _repeating(good):
+        record.warnings = [*record.warnings, *_faults(record.rules, [REPORTED_TWICE], record.context.message)]
+        outcomes[record.context.seq] = record.outcome("stored")
     await batch.store_reports([record for record in good if isinstance(outcomes[record.context.seq], Done)])
     return [outcomes[context.seq] for context in contexts]
 
@@ -204,6 +208,13 @@ async def _all_new(run: Sequence[CheckedRecord]) -> bool:
     """Insert a run at once. Return False if some records were known, so that each must be stored by itself."""
     rows = [(*record.content, record.context.seq) for record in run]
     return await run[0].context.tx.insert_all("dispensations.insert", rows) == len(rows)
+
+
+async def _repeating(records: Sequence[CheckedRecord]) -> list[CheckedRecord]:
+    """Return the new records that may report a stored fill again (check R32)."""
+    new = {record.context.seq: record for record in records if record.context.message.status == "new"}
+    found = await dispensations.repeating(records[0].context.tx, new) if new else {}
+    return [new[seq] for seq in found.values()]
 
 
 async def _one_record(record: CheckedRecord) -> Outcome:

@@ -38,6 +38,7 @@ UNKNOWN_LATE = Finding("R29", "DSP01", "It counts as late.")
 UNKNOWN_VOIDED = Finding("R29.void", "DSP01")
 UNKNOWN_TRANSACTION = Finding("R29.file", "TH02")
 ZERO_REPORT_STAYS = Finding("R29.zero", "TH02")
+REPORTED_TWICE = Finding("R32", "DSP02")
 
 
 def stores_unknown(rules: CheckRules) -> bool:

@@ -146,6 +146,8 @@ async def _store_runs(
             if of.revised + of.voided == before:
                 finding = unknown_revised(content) if is_revision else UNKNOWN_VOIDED
                 after.note_unknown(run.pharmacy, finding, content, line)
+    if any(of.stored for of in counts):  # only now, because a void may follow the record that replaces it
+        after.note_repeating(await dispensations.repeating(context.tx, [context.seq]))
     return counts
 
 

@@ -7,14 +7,15 @@ from datetime import date
 from types import MappingProxyType
 from typing import Final, get_args
 
-from handlers.drugs.doses import unit_of
+from handlers.drugs.doses import daily_amounts, unit_of
 from handlers.history.indicators import rounded_mme
 from handlers.history.people import Written, identity_key
 from handlers.history.supplies import Dispensed
 from handlers.patients.namesakes import animal_in
 from handlers.reviews.supply import day_in, stated_schedules
 from messages.asap.values import iso_date
-from messages.history_report import Class, Fill, Identity, Pharmacy, Prescriber
+from messages.history_report import Class, DailyDose, Fill, Identity, Pharmacy, Prescriber
+from store.dispensing.drugs import Drug
 from store.dispensing.extracts import IMPORTED
 from store.reviews.treatments import RecordKey
 
@@ -79,6 +80,8 @@ def fill_of(
         route=product.route if product else "",
         days_early=supply.days_early if is_clinical else None,
         days_saved=supply.days_saved if is_clinical else None,
+        daily_doses=_daily_doses(one, product) if is_clinical and product else None,
+        is_device=supply.is_device or None,
         same_as=numbers.get(supply.same_as) if supply.same_as else None,
         is_compound=supply.kind == "compound",
         is_sedative=any(drug.is_sedative for drug in one.drugs),
@@ -86,8 +89,15 @@ def fill_of(
     )
 
 
+def _daily_doses(dispensed: Dispensed, product: Drug) -> tuple[DailyDose, ...] | None:
+    record = dispensed.record
+    amounts = daily_amounts(product, record.quantity, dispensed.original("DSP11"), record.days_supply)
+    doses = (DailyDose(ingredient=name, amount=round(float(amount), 3), unit=unit) for name, amount, unit in amounts)
+    return tuple(doses) or None
+
+
 def _marks(one: Dispensed) -> tuple[str, ...]:
-    """Return the stored marks. A fill also names the values that it lacks, because the report has stand-ins."""
+    """Return the stored marks. A fill also names the values that it lacks or that are in doubt."""
     marks = [mark.partition(":")[0] for mark in one.row["marks"].split()]
     if IMPORTED in marks and not iso_date(one.original("DSP03")):
         marks.append("written_on_unknown")

@@ -179,9 +179,15 @@ class Supply:
         return bool(self.drugs) and not self.is_unknown and all(drug.is_hidden for drug in self.drugs)
 
     @property
+    def is_device(self) -> bool:
+        """Whether it is a diabetes supply."""
+        return bool(self.drugs) and not self.is_unknown and all(drug.is_device for drug in self.drugs)
+
+    @property
     def is_counted(self) -> bool:
-        """Whether its prescriber and its pharmacy count for an indicator: it is monitored, or it may be."""
-        return self.is_unknown or self.kind == "cannabis" or (bool(self.drugs) and not self.is_hidden)
+        """Whether its prescriber and its pharmacy count for an indicator: it is a monitored drug, or it may be."""
+        is_of_concern = any(not (drug.is_hidden or drug.is_device) for drug in self.drugs)
+        return self.is_unknown or self.kind == "cannabis" or is_of_concern
 
     def holds(self, drug_class: str) -> bool:
         """Tell whether anything in it is of this class."""

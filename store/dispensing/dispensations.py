@@ -251,6 +251,12 @@ async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, co
     counts.voids_not_found += not was_active
 
 
+async def repeating(tx: Transaction, seqs: Collection[int]) -> dict[Identity, int]:
+    """Return the new records of these messages that may report a stored fill again, each with its message (check R32)."""
+    rows = await tx.rows("dispensations.repeating", seqs=json.dumps(sorted(seqs))) if seqs else ()
+    return {tuple(row[name] for name in _IDENTITY): row["seq"] for row in rows}
+
+
 async def dispensers_of(tx: Transaction, brought_by_seq: int) -> set[str]:
     """Return the dispensers of the active records that came with one message."""
     return {row["dispenser"] for row in await tx.rows("dispensations.dispensers_of", seq=brought_by_seq)}

@@ -161,3 +161,39 @@ SELECT DISTINCT dispenser FROM dispensations WHERE seq = :seq AND state = 'activ
 -- The active records that came with one message.
 SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, confirmed_at FROM dispensations
 WHERE seq = :seq AND state = 'active'
+
+-- name: repeating sqlite
+-- Check R32: The new records of these messages for which the pharmacy has another with the same number, fill number, prescriber
+-- and product. Only the newest records of a number are compared, because somebody may report 50,000 under one.
+SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.seq
+FROM json_each(:seqs) AS asked CROSS JOIN dispensations AS d
+WHERE d.seq = asked.value AND d.state = 'active' AND d.basis = 'new' AND d.partial_fill = 0 AND EXISTS (
+    SELECT 1 FROM (
+        SELECT rowid AS place, fill_number, partial_fill FROM dispensations
+        WHERE dispenser = d.dispenser AND prescription_number = d.prescription_number AND rowid <> d.rowid
+        ORDER BY filled_on DESC LIMIT 100
+    ) AS newest CROSS JOIN dispensations AS other
+    WHERE newest.fill_number = d.fill_number AND newest.partial_fill = 0 AND other.rowid = newest.place
+      AND other.state = 'active' AND other.seq <= d.seq AND other.product_id = d.product_id
+      AND other.prescriber_dea = d.prescriber_dea AND (d.prescriber_dea <> '' OR other.prescriber_npi = d.prescriber_npi)
+)
+
+-- name: repeating postgres
+SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.seq
+FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
+    SELECT dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, seq, product_id, prescriber_dea,
+        prescriber_npi
+    FROM dispensations
+    WHERE seq = CAST(asked.value AS BIGINT) AND state = 'active' AND basis = 'new' AND partial_fill = 0 OFFSET 0
+) AS d
+WHERE EXISTS (
+    SELECT 1 FROM (
+        SELECT fill_number, partial_fill, state, seq, product_id, prescriber_dea, prescriber_npi FROM dispensations
+        WHERE dispenser = d.dispenser AND prescription_number = d.prescription_number
+          AND (filled_on, fill_number, quantity, partial_fill) <> (d.filled_on, d.fill_number, d.quantity, d.partial_fill)
+        ORDER BY filled_on DESC LIMIT 100
+    ) AS other
+    WHERE other.fill_number = d.fill_number AND other.partial_fill = 0
+      AND other.state = 'active' AND other.seq <= d.seq AND other.product_id = d.product_id
+      AND other.prescriber_dea = d.prescriber_dea AND (d.prescriber_dea <> '' OR other.prescriber_npi = d.prescriber_npi)
+)

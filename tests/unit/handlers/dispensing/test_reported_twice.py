@@ -1,0 +1,44 @@
+"""A pharmacy is told of a fill that it may have reported twice (check R32)."""
+
+import pytest
+
+from tests.helpers.pharmacy_files import NERVE, counts_above_zero, dispensing, faults, file, hand_in, json_record
+from tests.unit.handlers.dispensing.test_record_lists import hand_in_list, hand_in_one
+
+
+@pytest.mark.parametrize("changed", [{"DSP09": "28"}, {"DSP05": "20260613"}])
+async def test_a_correction_that_comes_as_a_new_record_is_stored_with_a_warning(bench, changed):
+    await hand_in(bench, file("T1", dispensing("1")))
+    report = await hand_in(bench, file("T2", dispensing("2"), dispensing("1", **changed), dispensing("1", **changed)))
+    assert faults(report) == [("R32", "warning", "1")]
+    assert counts_above_zero(report) == {"stored": 2, "duplicates": 1, "with_warnings": 1}
+
+
+async def test_both_records_in_one_list_get_the_warning(bench):
+    report = await hand_in_list(bench, "L1", json_record("1"), json_record("1", quantity="28"))
+    assert [(fault["check"], fault["line"]) for fault in report["faults"]] == [("R32", 1), ("R32", 2)]
+
+
+async def test_a_single_record_gets_the_warning_in_its_answer(bench):
+    assert (await hand_in_one(bench, json_record("1"))).result == {"verdict": "stored"}
+    result = (await hand_in_one(bench, json_record("1", quantity="28"))).result
+    assert (result["verdict"], [warning["check"] for warning in result["warnings"]]) == ("stored", ["R32"])
+    assert (await hand_in_one(bench, json_record("1", quantity="28"))).result == {"verdict": "duplicate"}
+
+
+@pytest.mark.parametrize(
+    "records",
+    [
+        pytest.param([dispensing("1")], id="repeated"),
+        pytest.param([dispensing("1", "01", DSP10="15")], id="revised"),
+        pytest.param([dispensing("1", "02"), dispensing("1", DSP09="28")], id="voided first"),
+        pytest.param([dispensing("1", DSP09="28"), dispensing("1", "02")], id="voided afterwards"),
+        pytest.param([dispensing("1", DSP09="28", DSP13="02")], id="partial fill"),
+        pytest.param([dispensing("1", DSP04="1", DSP06="1")], id="refill"),
+        pytest.param([dispensing("1", DSP09="28", DSP08=NERVE)], id="another drug"),
+        pytest.param([dispensing("1", DSP09="28", PRE02="BT6420006")], id="another prescriber"),
+    ],
+)
+async def test_other_records_of_that_number_get_none(bench, records):
+    await hand_in(bench, file("T1", dispensing("1")))
+    assert faults(await hand_in(bench, file("T2", *records))) == []
