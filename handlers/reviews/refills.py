@@ -38,6 +38,8 @@ def with_refills(supplies: Iterable[Supply], *, counts_repeats: bool = False) ->
     With ``counts_repeats``, a fill that may be reported twice is taken for two fills.
     """
     received = sorted((supply.as_dispensed() for supply in supplies), key=_order)
+    if len(received) <= 1:
+        return received
     if not counts_repeats:
         received = with_repeats_marked(received)
     placed = _Chains([supply for supply in received if not supply.is_repeat]).place()

@@ -169,11 +169,13 @@ SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantit
 FROM json_each(:seqs) AS asked CROSS JOIN dispensations AS d
 WHERE d.seq = asked.value AND d.state = 'active' AND d.basis = 'new' AND d.partial_fill = 0 AND EXISTS (
     SELECT 1 FROM (
-        SELECT rowid AS place, fill_number, partial_fill FROM dispensations
+        SELECT filled_on, fill_number, quantity, partial_fill FROM dispensations
         WHERE dispenser = d.dispenser AND prescription_number = d.prescription_number AND rowid <> d.rowid
         ORDER BY filled_on DESC LIMIT 100
     ) AS newest CROSS JOIN dispensations AS other
-    WHERE newest.fill_number = d.fill_number AND newest.partial_fill = 0 AND other.rowid = newest.place
+    WHERE newest.fill_number = d.fill_number AND newest.partial_fill = 0 AND other.dispenser = d.dispenser
+      AND other.prescription_number = d.prescription_number AND other.filled_on = newest.filled_on
+      AND other.fill_number = newest.fill_number AND other.quantity = newest.quantity AND other.partial_fill = 0
       AND other.state = 'active' AND other.seq <= d.seq AND other.product_id = d.product_id
       AND other.prescriber_dea = d.prescriber_dea AND (d.prescriber_dea <> '' OR other.prescriber_npi = d.prescriber_npi)
 )
