@@ -161,7 +161,7 @@ async def _devices_among(tx: Transaction, ndcs: Collection[str]) -> dict[str, Dr
     """Return the devices among these NDCs of device labelers. What the FDA lists is a drug, so it is no device."""
     if (await last_loads(tx)).keys() <= {"example"}:
         return {}  # nothing could tell yet whether a labeler also sells monitored drugs
-    devices = {}
+    devices: dict[str, Drug] = {}
     for labeler in sorted(set(map(labeler_of, ndcs))):
         rows = await tx.rows("drugs.of_labeler", labeler=labeler, last=labeler + "9" * _AFTER_LABELER_DIGITS)
         if not any(rules_out_devices(row["source"], row["schedule"]) for row in rows):
