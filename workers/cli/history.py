@@ -27,10 +27,10 @@ from workers.client import Publisher
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
 from workers.history_page.fills import amount, dose, drug_name, has_days
-from workers.history_page.gaps import cautions_of, notices_of, similar_to
+from workers.history_page.gaps import cautions_of, included, notices_of, similar_to
 from workers.history_page.page import answer_page, report_summary
 from workers.history_page.view import Row, view
-from workers.history_page.wording import brief, inline, patient_name, readable, sex
+from workers.history_page.wording import brief, comparison, inline, patient_name, readable, sex
 
 app = App(name="history", help="Show prescription histories, as users of the program see them.")
 
@@ -302,6 +302,8 @@ def _list(answer: HistoryAnswer) -> None:
         },
         json=False,
     )
+    for person in filter(comparison, answer.persons):
+        say_folded(f"{person.no}. {comparison(person)}")
     if answer.text:
         hint(answer.text)
 
@@ -365,6 +367,7 @@ def _show_activity(report: HistoryReport) -> None:
     print_table(f"{counted(len(rows), 'fill')} of {report.subject}, {days}", columns, rows)
     for caution in cautions_of(report):
         say_folded(caution.text)
+    say_folded(included(report))
     _say_notices(report)
 
 

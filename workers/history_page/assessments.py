@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from messages.history_report import Assessment, HistoryReport, Thresholds
+from workers.history_page.fills import is_treatment
 from workers.history_page.wording import count, number
 
 
@@ -31,11 +32,12 @@ def _at_most(one: Assessment, report: HistoryReport, limits: Thresholds) -> str:
     if not opioids and not one.highest:
         return "No opioid."
     highest = [f"At most {number(one.highest)} MME a day (threshold {limits.daily_mme})."] if one.highest else []
-    apart = (
-        ["Buprenorphine is an opioid, but has no MME."]
-        if any(fill.mme_per_day in (None, 0) for fill in opioids)
-        else []
-    )
+    without_mme = {
+        "Methadone from a treatment program" if is_treatment(fill) else "Buprenorphine"
+        for fill in opioids
+        if not fill.mme_per_day
+    }
+    apart = [f"{name} is an opioid, but has no MME." for name in sorted(without_mme)]
     return " ".join(highest + apart) or "No day with an opioid yet."
 
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, timedelta
 from typing import Final
 
 from messages.history_report import UNKNOWN_DAYS_MAX, Fill, HistoryReport
-from workers.history_page.wording import count, long, number, readable
+from workers.history_page.wording import count, listing, long, number, readable, within
 
 _MARKS: Final = {
     "late": "reported late",
@@ -15,6 +16,8 @@ _MARKS: Final = {
     "imported": "from the earlier system",
     "written_on_unknown": "date written unknown",
     "days_supply_unknown": "days' supply unknown",
+    "days_supply_doubted": "days' supply doubted",
+    "treatment_program": "from an opioid treatment program",
 }
 _PLAIN_ROUTES: Final = ("", "oral")
 _FORMS_WITH_ROUTE: Final = ("inject", "patch", "supposit", "lozenge", "film")
@@ -55,12 +58,77 @@ def last_end(fills: Iterable[Fill]) -> date | None:
 
 def has_unknown_mme(fill: Fill) -> bool:
     """Return whether the fill may add to the daily MME by an amount that the report does not give."""
-    return fill.is_unknown or (fill.drug_class == "opioid" and fill.mme_per_day is None and fill.mg_per_day is None)
+    if fill.drug_class != "opioid" or fill.mg_per_day is not None or is_treatment(fill):
+        return fill.is_unknown
+    return fill.is_unknown or fill.mme_per_day is None or (fill.mme_per_day > 0 and is_doubted(fill))
+
+
+def is_treatment(fill: Fill) -> bool:
+    """Return whether the fill is methadone from an opioid treatment program."""
+    return "treatment_program" in fill.marks
+
+
+def is_doubted(fill: Fill) -> bool:
+    """Return whether the days' supply is too long to be true, so that the daily dose may be higher."""
+    return "days_supply_doubted" in fill.marks
+
+
+def kind(fill: Fill) -> str:
+    """Write what the name of a product does not tell. The dose of an opioid tells what it is."""
+    if fill.is_device:
+        return "diabetes supply"
+    return "benzodiazepine" if fill.drug_class == "benzodiazepine" else "sedative" if fill.is_sedative else ""
+
+
+def daily_dose(fills: Sequence[Fill], *, per: str = " a day") -> str:
+    """Write 4 mg a day, for fills of one product that are taken at once. A mixture names its ingredients."""
+    totals: dict[tuple[str, str], float] = defaultdict(float)
+    for fill in fills:
+        for part in fill.daily_doses or ():
+            totals[part.ingredient, part.unit] += part.amount
+    is_mixture = len(totals) > 1 or any("/" in fill.drug or fill.is_compound for fill in fills)
+    parts = [
+        f"{within(readable(ingredient)) if is_mixture else ''} {number(total, digits=3)}\u00a0{unit}".lstrip()
+        for (ingredient, unit), total in totals.items()
+    ]
+    is_rate = any(unit.endswith("/h") for _, unit in totals)
+    return listing(parts) + ("" if is_rate or not parts else per)
+
+
+def counted_once(fills: Sequence[Fill]) -> list[Fill]:
+    """Return the fills of one day that add up. Of those that may be one fill, the highest dose counts (rule 93)."""
+    groups: list[tuple[set[int], Fill]] = []
+    for fill in sorted(fills, key=_dose_order, reverse=True):
+        numbers = {fill.no, fill.same_as or fill.no}
+        if same := next((known for known, _ in groups if known & numbers), None):
+            same |= numbers
+        else:
+            groups.append((numbers, fill))
+    return [fill for _, fill in groups]
+
+
+def _dose_order(fill: Fill) -> tuple[float, ...]:
+    return fill.mme_per_day or 0, fill.mg_per_day or 0, *(part.amount for part in fill.daily_doses or ())
+
+
+def earliness(fill: Fill) -> str:
+    """Write 2 days early, 9 saved up. The second number is left out if it adds nothing."""
+    early, saved = fill.days_early or 0, fill.days_saved or 0
+    if not early:
+        return f"{count(saved, 'day')} saved up" if saved else ""
+    return f"{count(early, 'day')} early" + (f", {saved}\u00a0saved up" if saved > early else "")
+
+
+def twice(fill: Fill) -> str:
+    """Write that a fill may be reported twice, if that is so."""
+    if "possible_duplicate" not in fill.marks:
+        return ""
+    return "may be reported twice" + (f" (see fill\u00a0{fill.same_as})" if fill.same_as else "")
 
 
 def dose(fill: Fill) -> str:
     """Write the cell under "MME a day"."""
-    if fill.mg_per_day is not None:
+    if fill.mg_per_day is not None or is_treatment(fill):
         return "no MME"
     if has_unknown_mme(fill):
         return f"at least {number(fill.mme_per_day)}" if fill.mme_per_day else "unknown"
@@ -72,18 +140,26 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
     today = report.made_on
     if fill.is_unknown:
         yield "unknown ingredient" if fill.is_compound else "unknown drug"
-    if fill.mg_per_day is not None:
-        yield f"opioid, {number(fill.mg_per_day, digits=2)}\u00a0mg a day"
-    if fill.is_sedative:
-        yield "sedative"
-    if fill.days_early:
-        yield f"{count(fill.days_early, 'day')} early"
+    yield from filter(None, (kind(fill), _dose_without_mme(fill), twice(fill), earliness(fill)))
     if fill.sold_on and fill.sold_on != fill.filled_on:
         yield f"sold {long(fill.sold_on, today)}"
     if fill.starts_on not in (fill.filled_on, fill.sold_on):
         yield f"from {long(fill.starts_on, today)}"
     if fill.filled_on < report.period.from_on:
         yield "filled before the period"
-    yield from (_MARKS.get(mark, mark) for mark in fill.marks)
+    # "Exempt" is about the clinic's duty to report. Beside its methadone it would read as a word on the drug.
+    said = ("possible_duplicate", *(("treatment_program", "exempt") if is_treatment(fill) else ()))
+    yield from (_MARKS.get(mark, mark) for mark in fill.marks if mark not in said)
     if fill.partial_fill:
         yield "partial fill"
+
+
+def _dose_without_mme(fill: Fill) -> str:
+    """Write the daily dose of a fill, unless its MME stands for it."""
+    floor = "at least " if is_doubted(fill) else ""
+    mg = "" if fill.mg_per_day is None else f"{floor}{number(fill.mg_per_day, digits=2)}\u00a0mg a day"
+    if is_treatment(fill):
+        return ", ".join(filter(None, (mg, _MARKS["treatment_program"])))
+    if mg:
+        return f"opioid, {mg}"
+    return floor + daily_dose([fill]) if fill.daily_doses and not fill.mme_per_day else ""

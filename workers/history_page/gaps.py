@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from messages.history_report import Caution, HistoryReport, ListedPerson, Pharmacy, Similar
+from workers.history_page.wording import inline
 
 _LATE_DAYS: Final = 3
 """A pharmacy that has not reported for so many days is named. A closed weekend is two."""
@@ -34,6 +35,17 @@ def similar_to(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Se
     return (report.patient.similar or ()) if report.patient else listed
 
 
+def is_weak(person: Similar | ListedPerson) -> bool:
+    """Return whether a similar person is probably somebody else, and so no reason for a caution (rule 85)."""
+    return person.likeness == "weak"
+
+
+def included(report: HistoryReport) -> str:
+    """Say up to when the report is complete. Only the caution ``records_pending`` says that this is too long ago."""
+    at = report.complete_to
+    return f"This report has the records received up to {inline(at.date())} at\u00a0{at:%H:%M}."
+
+
 def cautions_of(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> list[Caution]:
     """Return the cautions of a report, and those that its other fields imply.
 
@@ -44,12 +56,17 @@ def cautions_of(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> l
         implied["not_assessed"] = (
             "An earlier version made this report. It may lack doses, overlaps and older supplies. Ask for a new one."
         )
-    if similar_to(report, listed):
+    if not all(map(is_weak, similar_to(report, listed))):
         implied["similar_persons"] = "Fills of a similar person are not in this report."
-    if report.complete_to < report.made_at:
+    if _is_of_first_release(report) and report.complete_to < report.made_at:
         implied["records_pending"] = "The newest records are not in this report yet. Ask again in a few minutes."
     given = {one.code for one in report.cautions}
     return [*report.cautions, *(Caution(code=code, text=text) for code, text in implied.items() if code not in given)]
+
+
+def _is_of_first_release(report: HistoryReport) -> bool:
+    """Tell a report of version 0.1.0. Later ones have assessments, or for other readers at least an empty list of cautions."""
+    return report.assessments is None and (report.thresholds is not None or "cautions" not in report.model_fields_set)
 
 
 def notices_of(report: HistoryReport) -> list[str]:

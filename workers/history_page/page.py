@@ -27,7 +27,9 @@ _FILTERS: Final = (
     "css_text",
     "full_name",
     "patient_name",
+    "comparison",
 )
+_FILL_FILTERS: Final = ("has_days", "is_treatment", "is_doubted", "kind", "daily_dose", "earliness", "twice")
 
 _TITLES: Final = {"choose": "Which patient is it?", "no-data": "Nobody found"}
 
@@ -44,10 +46,12 @@ def environment() -> Environment:
     )
     made.filters |= {name: getattr(wording, name) for name in _FILTERS}
     made.filters |= {"drug": fills.drug_name, "amount": fills.amount, "dose": fills.dose, "percent": percent}
-    made.filters["has_days"] = fills.has_days
+    made.filters |= {name: getattr(fills, name) for name in _FILL_FILTERS}
+    made.tests["weak"] = gaps.is_weak
     made.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
     made.globals |= {
         "notices_of": gaps.notices_of,
+        "included": gaps.included,
         "span": wording.span,
         "count": wording.count,
         "DAY": DAY,

@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
-from workers.history_page.fills import has_days, has_unknown_mme, last_end, may_end_on
+from workers.history_page.fills import counted_once, has_days, has_unknown_mme, is_treatment, last_end, may_end_on
 from workers.history_page.labels import Label, spaced
 
 DAY: Final = timedelta(days=1)
@@ -122,6 +122,10 @@ class Lane:
         fills = [fill for fill, _ in self.fills]
         if all(fill.is_unknown for fill in fills):
             return "not assessed"
+        if self.drug_class == "benzodiazepine" and self.name != _CLASS_NAMES[self.drug_class]:
+            return "benzodiazepine"
+        if all(map(is_treatment, fills)):
+            return "treatment program"
         return "sedative" if self.drug_class == "other" and all(fill.is_sedative for fill in fills) else ""
 
     @property
@@ -154,17 +158,22 @@ def both_at_once(fills: Sequence[Fill], today: date) -> list[Run]:
 
 def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
     """Return the daily amount of opioids as stretches of equal height."""
-    levels = dict.fromkeys(_days(scale.first, scale.last), (0.0, False))
+    in_use: dict[date, list[Fill]] = {day: [] for day in _days(scale.first, scale.last)}
     for fill in fills:
         if fill.drug_class == "opioid" or fill.is_unknown:
             for day in _days(max(fill.starts_on, scale.first), min(may_end_on(fill), scale.last)):
-                mme, is_unknown = levels[day]
-                levels[day] = round(mme + (fill.mme_per_day or 0), 1), is_unknown or has_unknown_mme(fill)
+                in_use[day].append(fill)
+    levels = {day: _level(used) for day, used in in_use.items()}
     steps = []
     for (mme, is_unknown), stretch in groupby(levels, levels.__getitem__):
         days = list(stretch)
         steps.append(Step(days[0], days[-1], mme, is_unknown))
     return steps
+
+
+def _level(fills: Sequence[Fill]) -> tuple[float, bool]:
+    """Return the MME of a day with these fills, and whether it may be more."""
+    return round(sum(fill.mme_per_day or 0.0 for fill in counted_once(fills)), 1), any(map(has_unknown_mme, fills))
 
 
 def lanes_of(fills: Sequence[Fill], scale: Scale) -> list[Lane]:

@@ -19,7 +19,16 @@ from messages.history_report import (
     Similar,
     Thresholds,
 )
-from workers.history_page.fills import has_days, has_unknown_mme, last_end, may_end_on, remarks
+from workers.history_page.fills import (
+    counted_once,
+    has_days,
+    has_unknown_mme,
+    is_doubted,
+    is_treatment,
+    last_end,
+    may_end_on,
+    remarks,
+)
 from workers.history_page.gaps import LatePharmacy, cautions_of, has_mme, late_pharmacies, similar_to
 from workers.history_page.labels import Label, spaced
 from workers.history_page.timeline import (
@@ -89,20 +98,27 @@ class Active:
         return max(until for _, until in self.rows)
 
     @property
+    def counted(self) -> list[Fill]:
+        """Return the fills that add up to today's dose."""
+        return counted_once([row.fill for row, _ in self.rows])
+
+    @property
     def mme(self) -> float:
         """Return the known MME of a day."""
-        return sum(row.fill.mme_per_day or 0 for row, _ in self.rows)
+        return sum(fill.mme_per_day or 0 for fill in self.counted)
 
     @property
     def mg(self) -> float:
-        """Return the known milligrams of buprenorphine of a day."""
-        return sum(row.fill.mg_per_day or 0 for row, _ in self.rows)
+        """Return the known milligrams of a day, for an opioid that has no MME."""
+        return sum(fill.mg_per_day or 0 for fill in self.counted)
 
     @property
     def is_partly_known(self) -> bool:
         """Return whether the dose may be higher."""
         fills = [row.fill for row, _ in self.rows]
-        return any(has_unknown_mme(fill) or (self.mg > 0 and fill.mg_per_day is None) for fill in fills)
+        lacks_mg = self.mg > 0 and any(fill.mg_per_day is None for fill in fills)
+        lacks_doses = len({bool(fill.daily_doses) for fill in fills}) > 1
+        return lacks_mg or lacks_doses or any(has_unknown_mme(fill) or is_doubted(fill) for fill in fills)
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,12 +156,12 @@ class View:
 
     @property
     def active(self) -> list[Active]:
-        """Return what the patient has today, opioids first. A refill that waits makes a supply longer."""
+        """Return the drugs that the patient has today, opioids first. A refill that waits makes a supply longer."""
         waiting = sorted(
-            (row for row in self.rows if row.fill.starts_on > self.today), key=lambda row: row.fill.starts_on
+            (row for row in self._drugs if row.fill.starts_on > self.today), key=lambda row: row.fill.starts_on
         )
-        drugs: dict[tuple[str, ...], tuple[list[tuple[Row, date]], list[Row]]] = {}
-        for row in sorted(self.rows, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)):
+        drugs: dict[tuple[object, ...], tuple[list[tuple[Row, date]], list[Row]]] = {}
+        for row in sorted(self._drugs, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)):
             if has_days(row.fill) and row.fill.starts_on <= self.today <= row.fill.ends_on:
                 rows, refills = drugs.setdefault(_product(row.fill), ([], []))
                 until = row.fill.ends_on
@@ -160,18 +176,17 @@ class View:
     @property
     def may_be_active(self) -> list[Row]:
         """Return the fills without a days' supply that the patient may still use."""
-        return [row for row in self.rows if not has_days(row.fill) and may_end_on(row.fill) >= self.today]
+        return [row for row in self._drugs if not has_days(row.fill) and may_end_on(row.fill) >= self.today]
 
     @property
-    def is_calm(self) -> bool:
-        """Return whether green may be used. It reads as an all-clear, so nothing else on the page may ask for a look."""
-        active = self.active
-        is_mixed = any(one.fill.drug_class == "opioid" for one in active) and any(
-            one.fill.is_sedative for one in active
-        )
-        is_doubled = any(len(one.rows) > 1 for one in active)
-        is_doubtful = self.cautions or self.late or self.may_be_active
-        return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
+    def devices(self) -> list[Fill]:
+        """Return one fill of each diabetes supply that the patient has today."""
+        fills = (row.fill for row in self.rows if row.fill.is_device and self.is_active(row.fill))
+        return [*{fill.drug: fill for fill in fills}.values()]
+
+    @property
+    def _drugs(self) -> list[Row]:
+        return [row for row in self.rows if not row.fill.is_device]
 
     @property
     def unnamed_peak(self) -> float | None:
@@ -192,7 +207,7 @@ class View:
     @property
     def last_supply_on(self) -> date | None:
         """Return when the last supply ended, if that is known."""
-        return last_end(row.fill for row in self.rows if not (has_days(row.fill) and self.is_active(row.fill)))
+        return last_end(row.fill for row in self._drugs if not (has_days(row.fill) and self.is_active(row.fill)))
 
     @property
     def has_opioid(self) -> bool:
@@ -241,6 +256,17 @@ class View:
         """Return whether the patient still has some of this supply."""
         return fill.ends_on >= self.today
 
+    @property
+    def is_calm(self) -> bool:
+        """Return whether nothing on the page asks for a look. Release 0.2.0 offered this; the page gives no all-clear."""
+        active = self.active
+        is_mixed = any(one.fill.drug_class == "opioid" for one in active) and any(
+            one.fill.is_sedative for one in active
+        )
+        is_doubled = any(len(one.rows) > 1 for one in active)
+        is_doubtful = self.cautions or self.late or self.may_be_active or self.report.facts
+        return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
+
     # Release 0.1.0 offered these three. They count only what is known, so the page uses ``assessment`` instead.
 
     @property
@@ -280,7 +306,8 @@ def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
         )
         for fill in report.fills
     ]
-    active_until = [fill.ends_on for fill in report.fills if fill.ends_on >= today and period.to_on >= today]
+    drugs = [fill for fill in report.fills if not fill.is_device]
+    active_until = [fill.ends_on for fill in drugs if fill.ends_on >= today and period.to_on >= today]
     scale = Scale(period.from_on, min(max([period.to_on, *active_until]), period.to_on + 31 * DAY))
     return View(
         report=report,
@@ -294,13 +321,14 @@ def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
         scale=scale,
         steps=daily_steps(report.fills, scale),
         both=both,
-        lanes=lanes_of(report.fills, scale),
+        lanes=lanes_of(drugs, scale),
     )
 
 
-def _product(fill: Fill) -> tuple[str, ...]:
+def _product(fill: Fill) -> tuple[object, ...]:
     """Return what two fills of one drug share. Of unknown drugs and compounds only the number tells."""
-    return fill.drug, fill.strength, fill.form, fill.route, fill.ndc if fill.is_unknown or fill.is_compound else ""
+    ndc = fill.ndc if fill.is_unknown or fill.is_compound else ""
+    return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment(fill)
 
 
 def _note(fill: Fill, report: HistoryReport, both: Sequence[Run]) -> str:

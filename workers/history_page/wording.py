@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
@@ -54,6 +55,17 @@ def count(number: int, one: str, many: str = "") -> str:
 def number(value: float | None, *, digits: int = 1) -> str:
     """Write 45, or 22.5."""
     return "" if value is None else f"{value:,.{digits}f}".rstrip("0").removesuffix(".")
+
+
+def listing(parts: Sequence[str]) -> str:
+    """Write street, phone and sex."""
+    return " and ".join(filter(None, (", ".join(parts[:-1]), *parts[-1:])))
+
+
+def comparison(person: ListedPerson | Similar) -> str:
+    """Write which facts agree and which differ. Earlier releases did not store that."""
+    sides = ("Agrees", person.agrees), ("Differs", person.differs)
+    return " ".join(f"{title}: {', '.join(facts)}." for title, facts in sides if facts)
 
 
 def within(name: str) -> str:

@@ -62,6 +62,7 @@ def _show_fills(visit: Visit, answer: HistoryAnswer, report: HistoryReport, *, i
         report=report,
         text=answer.text,
         cautions=gaps.cautions_of(report),
+        included=gaps.included(report),
         notices=gaps.notices_of(report),
         patients={one.no: one for one in report.patients or ()},
         pharmacies={one.no: one for one in report.pharmacies},

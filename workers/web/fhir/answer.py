@@ -14,6 +14,8 @@ from pydantic import JsonValue
 
 from handlers.history.fills import PAYMENTS
 from messages.history_report import (
+    Caution,
+    Fact,
     Fill,
     HistoryAnswer,
     HistoryReport,
@@ -26,9 +28,9 @@ from messages.history_report import (
 )
 from messages.values.identifiers import npi_is_valid
 from workers.history_page.assessments import cannot_tell, not_reached
-from workers.history_page.fills import drug_name, has_unknown_mme, remarks
-from workers.history_page.gaps import cautions_of, has_mme, late_pharmacies, notices_of, similar_to
-from workers.history_page.wording import count, number
+from workers.history_page.fills import daily_dose, drug_name, has_unknown_mme, remarks
+from workers.history_page.gaps import cautions_of, has_mme, included, is_weak, late_pharmacies, notices_of, similar_to
+from workers.history_page.wording import comparison, count, listing, number
 from workers.web.fhir.elements import ANIMAL, DEA, NPI
 
 Json = dict[str, JsonValue]
@@ -116,6 +118,8 @@ def _without_history(answer: HistoryAnswer, link: str) -> list[Json]:
     }
     apart = [name for field, name in facts.items() if len({getattr(one, field) for one in exact}) > 1]
     advice = f"They differ, so send {' and '.join(apart)}." if apart else "They have the same name and birth date."
+    if not apart and (differing := [*dict.fromkeys(fact for one in exact for fact in one.differs or ())]):
+        advice += f" Their records differ in {listing(differing)}."
     if not exact:
         advice = "None fits exactly. Check name and birth date, and leave out a ZIP code that may be new."
     text = f"It is not certain which patient is meant (possible: {len(answer.persons)}). {advice}"
@@ -136,9 +140,11 @@ def _with_history(report: HistoryReport, listed: Sequence[ListedPerson], source:
         for one in late_pharmacies(report)
     ]
     status = "remark" if warnings or late else "complete"
-    told = [issue(status, text) for text in (*_findings(report), *notices_of(report))]
+    told = [issue("remark", text) for text in _remarks(report, listed)]
+    told += [issue(status, text) for text in (*_findings(report), *notices_of(report))]
+    scope = f"{included(report)} {_ONE_STATE}"
     if not report.fills:
-        nothing = f"No fills from {period.from_on} to {period.to_on} were found. {_ONE_STATE}"
+        nothing = f"No fills from {period.from_on} to {period.to_on} were found. {scope}"
         return [_outcome([*warnings, issue("remark" if warnings else "no-data", nothing), *told])]
     data: Json = {
         "extension": [
@@ -147,7 +153,7 @@ def _with_history(report: HistoryReport, listed: Sequence[ListedPerson], source:
         "name": "pdmp-history-data",
         "resource": _History(report, source).bundle(),
     }
-    return [data, _outcome([*warnings, *told, issue("remark", _ONE_STATE), *late])]
+    return [data, _outcome([*warnings, *told, issue("remark", scope), *late])]
 
 
 def _outcome(issues: list[Json]) -> Json:
@@ -155,13 +161,23 @@ def _outcome(issues: list[Json]) -> Json:
 
 
 def _warnings(report: HistoryReport, listed: Sequence[ListedPerson]) -> Iterator[str]:
-    fills = {one.no: f"{drug_name(one)} (MedicationDispense-{one.no})" for one in report.fills}
     for caution in cautions_of(report, listed):
-        named = ", ".join(fills[no] for no in caution.fills)
-        label = "Concerns" if caution.code == "possible_animal" else "Not assessed"
-        yield f"{caution.text} {label}: {named}." if named else caution.text
+        label = "Not assessed" if caution.code in ("unknown_drug", "unknown_dose") else "Concerns"
+        yield _with_fills(caution, label, report)
     if open_questions := cannot_tell(report):
         yield f"Cannot tell: {' '.join(open_questions)}"
+
+
+def _remarks(report: HistoryReport, listed: Sequence[ListedPerson]) -> Iterator[str]:
+    """Yield what is no warning: the plain facts, and that there are weakly similar persons, who are not named unasked."""
+    yield from (_with_fills(fact, "Concerns", report) for fact in report.facts or ())
+    for person in filter(is_weak, similar_to(report, listed)):
+        yield f"A similar record is probably another person's, and is not included. {comparison(person)}".rstrip()
+
+
+def _with_fills(statement: Caution | Fact, label: str, report: HistoryReport) -> str:
+    named = [f"{drug_name(fill)} (MedicationDispense-{fill.no})" for fill in report.fills if fill.no in statement.fills]
+    return f"{statement.text} {label}: {', '.join(named)}." if named else statement.text
 
 
 def _findings(report: HistoryReport) -> Iterator[str]:
@@ -173,10 +189,11 @@ def _findings(report: HistoryReport) -> Iterator[str]:
 
 def _listed(one: ListedPerson | Similar) -> Json:
     patient = _of(resourceType="Patient", **_person(one, one.gender), address=[{"city": one.town}] if one.town else [])
-    return {
-        "name": "person",
-        "part": [{"name": "no", "valuePositiveInt": one.no}, {"name": "patient", "resource": patient}],
-    }
+    parts: list[JsonValue] = [{"name": "no", "valuePositiveInt": one.no}, {"name": "patient", "resource": patient}]
+    parts += [{"name": "likeness", "valueCode": one.likeness}] if one.likeness else []
+    parts += [{"name": "agrees", "valueString": fact} for fact in one.agrees or ()]
+    parts += [{"name": "differs", "valueString": fact} for fact in one.differs or ()]
+    return {"name": "person", "part": parts}
 
 
 def _person(one: Identity | ListedPerson | Similar, gender: str) -> Json:
@@ -298,8 +315,10 @@ class _History:
         part = _coding("http://terminology.hl7.org/CodeSystem/v3-ActCode", "RFP" if one.fill_number else "FFP")
         notes = [
             *remarks(one, self.report),
-            *(["MME unknown"] if has_mme(self.report) and has_unknown_mme(one) else []),
+            *([daily_dose([one])] if one.daily_doses and one.mme_per_day else []),
         ]
+        if has_mme(self.report) and has_unknown_mme(one):
+            notes.append("MME may be higher" if one.mme_per_day else "MME unknown")
         payment = _coding(f"{_CODES}MethodofPayment", _PAYMENT_CODES.get(one.payment, "99"))
         origin = _coding(f"{_CODES}TransmissionFormRxOriginCodeType", one.origin)
         days: Json = {"_value": _unknown()} if "days_supply_unknown" in one.marks else {"value": one.days_supply}

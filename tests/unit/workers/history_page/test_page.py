@@ -33,7 +33,7 @@ ALPRAZOLAM = {"drug": "Alprazolam", "strength": "0.5 mg", "drug_class": "benzodi
 UNKNOWN = {"drug": "Drug 99912345678", "is_unknown": True}
 UNKNOWN_DRUG = Caution(code="unknown_drug", text="One drug is not known.", fills=(1,))
 BILL = {"no": 1, "first_name": "BILL", "last_name": "EXAMPLE", "date_of_birth": date(1980, 1, 31), "town": "AVON"}
-ALL_CLEAR = ("●", "No opioid", "No day", "At most", "Nothing.")
+ALL_CLEAR = ("No opioid", "No day", "At most", "Nothing.")
 
 
 def assessed(mme=45, result="not_reached"):
@@ -102,7 +102,7 @@ def test_the_top_answers_the_first_questions() -> None:
         "46 years, male, 12 Elm St, Hartford, CT 06103",
         "",
         "Active today    Oxycodone 10 mg, 45 MME a day, until December 14",
-        "                Alprazolam 0.5 mg, until December 31",
+        "                Alprazolam 0.5 mg, benzodiazepine, until December 31",
         "■ Warning now   Opioid with benzodiazepine since December 2",
         "                Oxycodone 10 mg (fill 2, Ada Sample) and alprazolam 0.5 mg (fill 1, Ben Reed, 860-555-0107)",
     ]
@@ -141,13 +141,15 @@ def test_rule_93_what_was_not_assessed_comes_first_and_nothing_is_ruled_out():
         "▲ Cannot tell   A peak of at least 45 MME a day (threshold 90). "
         "An opioid with a benzodiazepine cannot be ruled out.",
         "Not reached     At most 2 prescribers and 1 pharmacy within 90 days (threshold 5 prescribers and 5 pharmacies).",
+        "This report has the records received up to Dec 7, 2026 at 14:14.",
     ]
-    assert 'class="good"' not in report_page(made)
 
 
-def test_a_known_history_without_opioids_gets_the_all_clear():
-    shown = report_summary(report(fill(1, 60, **ALPRAZOLAM), assessments=assessed(0)))
-    assert [words for words in ALL_CLEAR if words not in shown] == []
+def test_a_known_history_without_opioids_says_so_without_a_sign_or_color():
+    made = report(fill(1, 60, **ALPRAZOLAM), assessments=assessed(0))
+    assert [words for words in ALL_CLEAR if words not in report_summary(made)] == []
+    assert "\nNot reached     No opioid." in report_summary(made)
+    assert "<b>Not reached</b>" in report_page(made)
 
 
 def test_a_report_of_the_first_release_gives_no_all_clear():

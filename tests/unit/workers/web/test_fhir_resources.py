@@ -16,7 +16,17 @@ from handlers.program.policy import Policy
 from messages.answer import Answer
 from messages.errors import Permanent
 from messages.history import Animal, Criteria
-from messages.history_report import AnswerOutcome, HistoryAnswer, Indicator, ListedPerson, Pharmacy, Similar
+from messages.history_report import (
+    AnswerOutcome,
+    Caution,
+    DailyDose,
+    Fact,
+    HistoryAnswer,
+    Indicator,
+    ListedPerson,
+    Pharmacy,
+    Similar,
+)
 from tests.fhir.profiles import faults
 from tests.house.test_tree import ROOT
 from tests.unit.workers.history_page.test_page import (
@@ -39,6 +49,7 @@ from workers.web.fhir.question import read_question
 
 SOURCE = "https://pmp.example.org/fhir"
 QUESTION = json.loads((ROOT / "examples/fhir_history.json").read_text())
+FIFTY = Fact(code="fifty_mme", text="50 MME a day or more.", fills=(1,))
 
 
 def answered(outcome: AnswerOutcome, **fields: Any) -> dict[str, Any]:
@@ -61,7 +72,7 @@ def test_a_history_has_the_resources_that_the_guide_names() -> None:
     fills = refill, fill(2, 30, **OXYCODONE, prescription_number="7", sold_on=TODAY), fill(3, 40, **ALPRAZOLAM)
     pharmacies = (Pharmacy(no=1, name="ELM STREET PHARMACY", dea="BE1234563", phone="8605550100", address="1 ELM ST"),)
     made = report(*fills, indicators=(danger,), pharmacies=pharmacies, notices=("Ask the pharmacy.",))
-    answer = answered("complete", report=made.model_copy(update={"complete_to": made.made_at - timedelta(hours=1)}))
+    answer = answered("complete", report=changed(made, cautions=(Caution(code="records_pending", text="Files wait."),)))
     assert issues(answer) == [("warning", "incomplete")] + [("information", "informational")] * 4
     entries = answer["parameter"][0]["resource"]["entry"]
     kinds = [one["resource"]["resourceType"] for one in entries]
@@ -116,6 +127,30 @@ def test_a_similar_person_with_fills_is_never_no_data():
     assert (issues(answer)[0], "no-data" in json.dumps(answer)) == (("warning", "incomplete"), False)
 
 
+def test_facts_weak_persons_and_the_time_of_completeness_are_no_warnings():
+    made = report(fill(1, 5, **OXYCODONE), facts=(FIFTY,))
+    weak = Similar(**BILL, likeness="weak", agrees=("birth date",), differs=("first name",))
+    made = changed(
+        made, complete_to=made.made_at - timedelta(minutes=4), patient=changed(made.patient, similar=(weak,))
+    )
+    answer = answered("complete", report=made)
+    assert set(issues(answer)) == {("information", "informational")}
+    written = json.dumps(answer)
+    told = (
+        "or more. Concerns: Oxycodone 10 mg (MedicationDispense-1)",
+        "Differs: first name.",
+        "at 14:10",
+        '"complete"',
+    )
+    assert [words for words in told if words not in written] == []
+    assert ("BILL" in written, "DetectedIssue" in written) == (False, False)
+
+
+def test_a_choice_between_equal_names_says_what_differs():
+    persons = tuple(ListedPerson(**BILL | {"no": no}, is_exact=True, differs=("identity number",)) for no in (1, 2))
+    assert "differ in identity number" in json.dumps(answered("choose", persons=persons))
+
+
 def test_an_animal_is_its_own_patient():
     made = report(fill(1, 5, **OXYCODONE))
     rex = changed(made.patient, animal_name="REX", identities=(changed(made.patient.identities[0], animal_name="REX"),))
@@ -148,7 +183,8 @@ LEFT_OUT = {
     "the identities have it": "patient.last_name patient.first_name patient.middle_name patient.date_of_birth "
     "patient.animal_name patient.zip",
     "the guide has no element, and the NDC tells it": "fills.schedule fills.drug_class",
-    "the text has it": "cautions.code",
+    "the text has it": "cautions.code facts.code",
+    "the drug names it, unless it is a mixture": "fills.daily_doses.ingredient",
     "the client knows when it asked": "made_at",
     "numbers only link resources": "patient.identities.no fills.no prescribers.no pharmacies.no",
 }
@@ -195,21 +231,25 @@ def test_each_field_of_a_report_is_translated_or_left_out_by_name():
         sold_on=TODAY,
         refills_authorized=1,
         payment="Medicaid",
-        marks=("late",),
+        marks=("late", "possible_duplicate"),
         mg_per_day=2,
         days_early=3,
+        days_saved=9,
+        daily_doses=(DailyDose(ingredient="oxycodone", amount=30, unit="mg"),),
+        same_as=2,
+        is_device=False,
     )
     contact = {"dea": "BE1234563", "npi": "1234567893"}
     high = Indicator(rule="daily_mme", day=TODAY, last_day=TODAY, value=95, threshold=90, fills=(1,))
     many = changed(high, rule="prescribers_and_dispensers")
-    made = report(whole, indicators=(high, many), cautions=(UNKNOWN_DRUG,), notices=("Ask.",))
+    made = report(whole, indicators=(high, many), cautions=(UNKNOWN_DRUG,), notices=("Ask.",), facts=(FIFTY,))
     made = changed(
         made, prescribers=(changed(made.prescribers[0], **contact),),
         pharmacies=(changed(made.pharmacies[0], **contact, ncpdp="0765430"), Pharmacy(no=2, name="OAK")),
     )  # fmt: skip
     identity, similar = (
         changed(made.patient.identities[0], animal_name="REX", zip="06103"),
-        Similar(**BILL, animal_name="REX"),
+        Similar(**BILL, animal_name="REX", likeness="probable", agrees=("street",), differs=("phone",)),
     )
     made = changed(made, patient=changed(made.patient, identities=(identity,), similar=(similar,)))
 
