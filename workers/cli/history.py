@@ -26,7 +26,7 @@ from workers.cli.submissions import show_answer
 from workers.client import Publisher
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
-from workers.history_page.fills import amount, dose, drug_name, has_days
+from workers.history_page.fills import amount, dose, drug_name, has_days, has_end
 from workers.history_page.gaps import cautions_of, included, notices_of, similar_to
 from workers.history_page.page import answer_page, report_summary
 from workers.history_page.view import Row, view
@@ -353,7 +353,7 @@ def _cells(row: Row, *, is_clinical: bool) -> tuple[object, ...]:
     fill = row.fill
     return (
         fill.no, inline(fill.filled_on), drug_name(fill), amount(fill),
-        *((fill.days_supply, brief(fill.ends_on)) if has_days(fill) else ("unknown", "unknown")),
+        fill.days_supply if has_days(fill) else "unknown", brief(fill.ends_on) if has_end(fill) else "unknown",
         dose(fill) if is_clinical else "", readable(row.prescriber.name),
         readable(row.pharmacy.name), row.note,
     )  # fmt: skip

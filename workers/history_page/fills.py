@@ -17,7 +17,6 @@ _MARKS: Final = {
     "written_on_unknown": "date written unknown",
     "days_supply_unknown": "days' supply unknown",
     "days_supply_doubted": "days' supply doubted",
-    "treatment_program": "from an opioid treatment program",
 }
 _PLAIN_ROUTES: Final = ("", "oral")
 _FORMS_WITH_ROUTE: Final = ("inject", "patch", "supposit", "lozenge", "film")
@@ -41,19 +40,25 @@ def amount(fill: Fill) -> str:
 
 
 def has_days(fill: Fill) -> bool:
-    """Return whether the days' supply is known, and with it the day on which the supply ends."""
+    """Return whether the days' supply was reported."""
     return fill.days_supply > 0 and "days_supply_unknown" not in fill.marks
+
+
+def has_end(fill: Fill) -> bool:
+    """Return whether ``ends_on`` is the last day of the supply. One with an unknown or a doubted length may last longer."""
+    return has_days(fill) and not is_doubted(fill)
 
 
 def may_end_on(fill: Fill) -> date:
     """Return the last day on which the patient may still use a fill."""
-    return fill.ends_on if has_days(fill) else fill.starts_on + timedelta(days=UNKNOWN_DAYS_MAX - 1)
+    days = fill.days_supply if has_days(fill) else UNKNOWN_DAYS_MAX
+    return fill.ends_on if has_end(fill) else fill.starts_on + timedelta(days=days - 1)
 
 
 def last_end(fills: Iterable[Fill]) -> date | None:
     """Return the day on which the last of these supplies ends; None if there is none, or if nobody knows."""
     last = max(fills, key=may_end_on, default=None)
-    return last.ends_on if last is not None and has_days(last) else None
+    return last.ends_on if last is not None and has_end(last) else None
 
 
 def has_unknown_mme(fill: Fill) -> bool:
@@ -86,29 +91,15 @@ def daily_dose(fills: Sequence[Fill], *, per: str = " a day") -> str:
     for fill in fills:
         for part in fill.daily_doses or ():
             totals[part.ingredient, part.unit] += part.amount
+    if not totals and (known := [fill.mg_per_day for fill in fills if fill.mg_per_day is not None]):
+        return f"{number(sum(known), digits=2)}\u00a0mg{per}"  # earlier releases gave only this, for buprenorphine
     is_mixture = len(totals) > 1 or any("/" in fill.drug or fill.is_compound for fill in fills)
     parts = [
-        f"{within(readable(ingredient)) if is_mixture else ''} {number(total, digits=3)}\u00a0{unit}".lstrip()
+        f"{within(readable(ingredient)) if is_mixture else ''} {number(total, digits=3 if total < 1 else 2)}\u00a0{unit}".lstrip()
         for (ingredient, unit), total in totals.items()
     ]
     is_rate = any(unit.endswith("/h") for _, unit in totals)
     return listing(parts) + ("" if is_rate or not parts else per)
-
-
-def counted_once(fills: Sequence[Fill]) -> list[Fill]:
-    """Return the fills of one day that add up. Of those that may be one fill, the highest dose counts (rule 93)."""
-    groups: list[tuple[set[int], Fill]] = []
-    for fill in sorted(fills, key=_dose_order, reverse=True):
-        numbers = {fill.no, fill.same_as or fill.no}
-        if same := next((known for known, _ in groups if known & numbers), None):
-            same |= numbers
-        else:
-            groups.append((numbers, fill))
-    return [fill for _, fill in groups]
-
-
-def _dose_order(fill: Fill) -> tuple[float, ...]:
-    return fill.mme_per_day or 0, fill.mg_per_day or 0, *(part.amount for part in fill.daily_doses or ())
 
 
 def earliness(fill: Fill) -> str:
@@ -156,10 +147,8 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
 
 def _dose_without_mme(fill: Fill) -> str:
     """Write the daily dose of a fill, unless its MME stands for it."""
-    floor = "at least " if is_doubted(fill) else ""
-    mg = "" if fill.mg_per_day is None else f"{floor}{number(fill.mg_per_day, digits=2)}\u00a0mg a day"
+    taken = "" if fill.mme_per_day and fill.mg_per_day is None else daily_dose([fill])
+    taken = f"at least {taken}" if taken and is_doubted(fill) else taken
     if is_treatment(fill):
-        return ", ".join(filter(None, (mg, _MARKS["treatment_program"])))
-    if mg:
-        return f"opioid, {mg}"
-    return floor + daily_dose([fill]) if fill.daily_doses and not fill.mme_per_day else ""
+        return ", ".join(filter(None, (taken, "from an opioid treatment program")))
+    return taken if fill.mg_per_day is None else f"opioid, {taken}"

@@ -29,7 +29,7 @@ _FILTERS: Final = (
     "patient_name",
     "comparison",
 )
-_FILL_FILTERS: Final = ("has_days", "is_treatment", "is_doubted", "kind", "daily_dose", "earliness", "twice")
+_FILL_FILTERS: Final = ("has_days", "has_end", "is_treatment", "is_doubted", "kind", "daily_dose", "earliness", "twice")
 
 _TITLES: Final = {"choose": "Which patient is it?", "no-data": "Nobody found"}
 

@@ -9,8 +9,9 @@ from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
-from workers.history_page.fills import counted_once, has_days, has_unknown_mme, is_treatment, last_end, may_end_on
+from workers.history_page.fills import has_end, has_unknown_mme, is_treatment, last_end, may_end_on
 from workers.history_page.labels import Label, spaced
+from workers.history_page.repeats import counted, repeats_in
 
 DAY: Final = timedelta(days=1)
 CLASSES: Final[tuple[Class, ...]] = get_args(Class)
@@ -163,7 +164,8 @@ def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
         if fill.drug_class == "opioid" or fill.is_unknown:
             for day in _days(max(fill.starts_on, scale.first), min(may_end_on(fill), scale.last)):
                 in_use[day].append(fill)
-    levels = {day: _level(used) for day, used in in_use.items()}
+    repeats = repeats_in(fills)
+    levels = {day: _level(counted(used, repeats)) for day, used in in_use.items()}
     steps = []
     for (mme, is_unknown), stretch in groupby(levels, levels.__getitem__):
         days = list(stretch)
@@ -173,7 +175,7 @@ def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
 
 def _level(fills: Sequence[Fill]) -> tuple[float, bool]:
     """Return the MME of a day with these fills, and whether it may be more."""
-    return round(sum(fill.mme_per_day or 0.0 for fill in counted_once(fills)), 1), any(map(has_unknown_mme, fills))
+    return round(sum(fill.mme_per_day or 0.0 for fill in fills), 1), any(map(has_unknown_mme, fills))
 
 
 def lanes_of(fills: Sequence[Fill], scale: Scale) -> list[Lane]:
@@ -201,7 +203,7 @@ def _bars(lane: Lane, scale: Scale) -> Iterator[Bar]:
         for place, fill in enumerate(fills):
             left, right = scale.at(fill.starts_on), scale.at(fill.ends_on + DAY)
             after = scale.at(fills[place + 1].starts_on) if place + 1 < len(fills) else 100
-            text, y = f"{fill.no}{'' if has_days(fill) else '?'}", row * lane.step + 17
+            text, y = f"{fill.no}{'' if has_end(fill) else '?'}", row * lane.step + 17
             # Only the last number may stand before its bar, and it leaves half of the gap to the number before.
             before = (scale.at(fills[place - 1].ends_on + DAY) + left) / 2 if place else 0
             places = (

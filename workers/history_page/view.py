@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
+from typing import Final
 
 from messages.history_report import (
     Assessment,
@@ -20,8 +21,8 @@ from messages.history_report import (
     Thresholds,
 )
 from workers.history_page.fills import (
-    counted_once,
     has_days,
+    has_end,
     has_unknown_mme,
     is_doubted,
     is_treatment,
@@ -31,6 +32,7 @@ from workers.history_page.fills import (
 )
 from workers.history_page.gaps import LatePharmacy, cautions_of, has_mme, late_pharmacies, similar_to
 from workers.history_page.labels import Label, spaced
+from workers.history_page.repeats import counted, repeats_in
 from workers.history_page.timeline import (
     CLASSES,
     DAY,
@@ -43,6 +45,8 @@ from workers.history_page.timeline import (
     lanes_of,
 )
 from workers.history_page.wording import number
+
+_OPEN: Final = "End unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +90,8 @@ class Active:
 
     rows: Sequence[tuple[Row, date]]
     refills: Sequence[Row]
+    uncounted: Collection[int] = ()
+    """The numbers of the fills that may only repeat another one."""
 
     @property
     def fill(self) -> Fill:
@@ -100,7 +106,7 @@ class Active:
     @property
     def counted(self) -> list[Fill]:
         """Return the fills that add up to today's dose."""
-        return counted_once([row.fill for row, _ in self.rows])
+        return [row.fill for row, _ in self.rows if row.fill.no not in self.uncounted]
 
     @property
     def mme(self) -> float:
@@ -171,12 +177,16 @@ class View:
                         waiting.remove(refill)
                         refills.append(refill)
                 rows.append((row, until))
-        return [Active(*one) for one in drugs.values()]
+        in_use = [row.fill for rows, _ in drugs.values() for row, _ in rows]
+        adding = counted(in_use, repeats_in(self.report.fills))
+        uncounted = {fill.no for fill in in_use} - {fill.no for fill in adding}
+        found = (Active(rows, refills, uncounted) for rows, refills in drugs.values())
+        return [drug for drug in found if drug.counted]
 
     @property
     def may_be_active(self) -> list[Row]:
-        """Return the fills without a days' supply that the patient may still use."""
-        return [row for row in self._drugs if not has_days(row.fill) and may_end_on(row.fill) >= self.today]
+        """Return the fills with an unknown or doubted days' supply that the patient may still use."""
+        return [row for row in self._drugs if self._part_of(row.fill) == _OPEN and may_end_on(row.fill) >= self.today]
 
     @property
     def devices(self) -> list[Fill]:
@@ -198,11 +208,15 @@ class View:
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:
         """Yield the parts of the table that have rows."""
-        parts: dict[str, list[Row]] = {"Active today": [], "End unknown": [], "Ended": []}
+        parts: dict[str, list[Row]] = {"Active today": [], _OPEN: [], "Ended": []}
         for row in self.rows:
-            known = "Active today" if self.is_active(row.fill) else "Ended"
-            parts[known if has_days(row.fill) else "End unknown"].append(row)
+            parts[self._part_of(row.fill)].append(row)
         yield from ((title, rows) for title, rows in parts.items() if rows)
+
+    def _part_of(self, fill: Fill) -> str:
+        if has_days(fill) and self.is_active(fill):
+            return "Active today"
+        return "Ended" if has_end(fill) else _OPEN
 
     @property
     def last_supply_on(self) -> date | None:

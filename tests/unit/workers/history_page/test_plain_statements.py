@@ -10,6 +10,7 @@ from workers.history_page.page import answer_page, report_page, report_summary
 from workers.history_page.view import view
 
 STRIPS = {"drug": "Test strips", "is_device": True}
+TWICE = OXYCODONE | {"marks": ("possible_duplicate",), "prescription_number": "7"}
 COMPARED = {"agrees": ("last name", "birth date"), "differs": ("first name",)}
 
 
@@ -84,17 +85,32 @@ def test_days_early_and_days_saved_are_told_apart(early, saved, words):
 
 
 def test_a_pair_that_may_be_one_fill_counts_once_at_the_higher_dose():
-    twice = OXYCODONE | {"marks": ("possible_duplicate",)}
-    made = report(fill(1, 5, **twice, same_as=2), fill(2, 5, **twice | {"mme_per_day": 60}, same_as=1))
+    made = report(fill(1, 5, **TWICE, same_as=2), fill(2, 5, **TWICE | {"mme_per_day": 60}, quantity="120", same_as=1))
     assert "Oxycodone 10 mg, 60 MME a day, until" in report_summary(made)
     assert "Fill 1 of December 2, may be reported twice (see fill 2)" in report_summary(made)
     assert view(made).peak.mme == 60
 
 
+def test_a_repeat_does_not_add_to_the_next_fill():
+    made = report(fill(1, 1, **OXYCODONE), fill(2, 28, **TWICE, same_as=3), fill(3, 31, **TWICE, same_as=2))
+    assert (view(made).peak.mme, [drug.mme for drug in view(made).active]) == (45, [45])
+
+
+def test_each_fill_of_a_reused_number_adds_to_another_supply():
+    reused = (fill(no, no * 30 - 55, **TWICE, same_as=3 if no == 4 else 4) for no in (2, 3, 4))
+    assert view(report(fill(1, 1, **OXYCODONE), *reused)).peak.mme == 90
+
+
 def test_a_doubted_days_supply_makes_the_dose_a_lower_bound():
     made = report(fill(1, 5, **OXYCODONE, marks=("days_supply_doubted",)))
-    assert "at least 45 MME a day" in report_summary(made)
+    assert "at least 45 MME a day, end unknown" in report_summary(made)
     assert "Fill 1 of December 2, days' supply doubted" in report_summary(made)
+
+
+def test_a_doubted_supply_may_be_active_for_as_long_as_was_reported():
+    made = report(fill(1, 60, **OXYCODONE, marks=("days_supply_doubted",), days_supply=300))
+    assert "May be active Oxycodone 10 mg, fill 1 of October 8, days' supply doubted" in report_summary(made)
+    assert "ended" not in body(made).lower()
 
 
 def with_similar(*likenesses):
