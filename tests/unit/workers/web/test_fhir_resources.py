@@ -223,7 +223,7 @@ def variants(part, path=""):
 
 
 def test_each_field_of_a_report_is_translated_or_left_out_by_name():
-    """Another value gives another answer, for a person or for an animal."""
+    """Another value gives another answer, for a person, for an animal, or in the report of an earlier release."""
     whole = fill(
         1,
         5,
@@ -258,7 +258,8 @@ def test_each_field_of_a_report_is_translated_or_left_out_by_name():
             name: tuple(changed(each, animal_name=None) for each in getattr(one.patient, name))
             for name in ("identities", "similar")
         }
-        forms = one, changed(one, patient=changed(one.patient, **people))
+        older = changed(one, fills=tuple(changed(each, daily_doses=None) for each in one.fills))
+        forms = one, changed(one, patient=changed(one.patient, **people)), older
         answers = (HistoryAnswer(message_id="m", request_id="r", outcome="complete", report=form) for form in forms)
         return [as_parameters(answer, SOURCE, lists_persons=True) for answer in answers]
 
