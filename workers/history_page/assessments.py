@@ -25,7 +25,7 @@ def cannot_tell(report: HistoryReport) -> list[str]:
 
 def _at_most(one: Assessment, report: HistoryReport, limits: Thresholds) -> str:
     if one.rule == "prescribers_and_dispensers":
-        return f"At most {_people(one, limits)}."
+        return f"At most {_people(one, limits)}." if one.highest else "No prescriber or pharmacy of a monitored drug."
     if one.rule == "opioid_with_benzodiazepine":
         return "No day with opioid and benzodiazepine."
     opioids = [fill for fill in report.fills if fill.drug_class == "opioid"]

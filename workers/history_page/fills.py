@@ -81,7 +81,7 @@ def is_doubted(fill: Fill) -> bool:
 def kind(fill: Fill) -> str:
     """Write what the name of a product does not tell. The dose of an opioid tells what it is."""
     if fill.is_device:
-        return "diabetes supply"
+        return "" if "diabetes" in fill.drug.casefold() else "diabetes supply"
     return "benzodiazepine" if fill.drug_class == "benzodiazepine" else "sedative" if fill.is_sedative else ""
 
 

@@ -184,15 +184,21 @@ class View:
         return [drug for drug in found if drug.counted]
 
     @property
+    def following(self) -> list[Row]:
+        """Return the fills that wait for a supply of another strength or product to end, the next one first."""
+        named = {row.fill.no for drug in self.active for row in drug.refills} | repeats_in(self.report.fills)
+        waiting = (row for row in self._drugs if row.fill.starts_on > self.today and row.fill.no not in named)
+        return sorted(waiting, key=lambda row: row.fill.starts_on)
+
+    @property
     def may_be_active(self) -> list[Row]:
         """Return the fills with an unknown or doubted days' supply that the patient may still use."""
         return [row for row in self._drugs if self._part_of(row.fill) == _OPEN and may_end_on(row.fill) >= self.today]
 
     @property
-    def devices(self) -> list[Fill]:
-        """Return one fill of each diabetes supply that the patient has today."""
-        fills = (row.fill for row in self.rows if row.fill.is_device and self.is_active(row.fill))
-        return [*{fill.drug: fill for fill in fills}.values()]
+    def devices(self) -> list[int]:
+        """Return the numbers of the fills of diabetes supplies that the patient has today."""
+        return [row.fill.no for row in self.rows if row.fill.is_device and self.is_active(row.fill)]
 
     @property
     def _drugs(self) -> list[Row]:

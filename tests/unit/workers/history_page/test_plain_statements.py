@@ -5,7 +5,16 @@ from datetime import timedelta
 import pytest
 
 from messages.history_report import Caution, DailyDose, Fact, HistoryAnswer, HistoryReport, ListedPerson, Similar
-from tests.unit.workers.history_page.test_page import ALPRAZOLAM, BILL, OXYCODONE, assessed, changed, fill, report
+from tests.unit.workers.history_page.test_page import (
+    ALPRAZOLAM,
+    BILL,
+    OXYCODONE,
+    TODAY,
+    assessed,
+    changed,
+    fill,
+    report,
+)
 from workers.history_page.page import answer_page, report_page, report_summary
 from workers.history_page.view import view
 
@@ -70,7 +79,7 @@ def test_a_clinics_methadone_is_treatment(mg_per_day, dose):
 
 def test_devices_are_quiet():
     made = report(fill(1, 5, **STRIPS), assessments=assessed(0))
-    assert "Active today    No drug.\n                Diabetes supplies: Test strips (fill 1)" in report_summary(made)
+    assert "Active today    No drug.\n                Diabetes supplies (fill 1)" in report_summary(made)
     assert ("Timeline" in body(made), has_sign(made)) == (False, False)
     assert not has_sign(report(fill(1, 5, **STRIPS, marks=("days_supply_unknown",))))
 
@@ -82,6 +91,12 @@ def test_devices_are_quiet():
 def test_days_early_and_days_saved_are_told_apart(early, saved, words):
     made = report(fill(1, 5, **OXYCODONE, days_early=early, days_saved=saved))
     assert f"December 2, {words}, Ada Sample" in report_summary(made)
+
+
+def test_a_lower_strength_that_waits_is_named():
+    lower = OXYCODONE | {"strength": "5 mg", "mme_per_day": 22.5, "starts_on": TODAY + timedelta(days=2)}
+    shown = report_summary(report(fill(1, 0, **lower, days_early=2), fill(2, 28, **OXYCODONE)))
+    assert "From December 9: oxycodone 5 mg, 22.5 MME a day. Fill 1 of December 7, 2 days early" in shown
 
 
 def test_a_pair_that_may_be_one_fill_counts_once_at_the_higher_dose():
