@@ -26,7 +26,7 @@ pytest.register_assert_rewrite("tests.clinical.reading")
 
 _FDA = Path(__file__).with_name("fda")
 _NUMBERS = count(1)
-_POLICY = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True)
+_POLICY = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True, alert_prescribers=5, alert_dispensers=5)
 
 
 @pytest.fixture(scope="session", params=["sqlite", "postgres"])
@@ -37,7 +37,7 @@ def shared_store(request, tmp_path_factory):
             where = str(create_tables(folder / "pmp.db"))
         else:
             where = stack.enter_context(fresh_database(request.getfixturevalue("postgres")))
-        load = [Path(sys.executable).with_name("pmp"), "drugs", "load", _FDA / "product.txt", _FDA / "package.txt"]
+        load = [Path(sys.executable).with_name("pmp"), "drugs", "load", *sorted(_FDA.iterdir(), reverse=True)]
         subprocess.run(load, env=os.environ | {"PMP_STORE": where}, cwd=folder, check=True)
         yield where
 
