@@ -17,8 +17,8 @@ from splink import DuckDBAPI, Linker, SettingsCreator, block_on
 from bench.matching_people import SEED, Record, write
 
 _BITS_MIN: Final = 0
-_GUARD: Final = "gamma_first_name >= 2 AND gamma_born_on >= 3"
-"""The first names have a Jaro-Winkler similarity of 0.88, and the birth dates differ by a slip or a month at most."""
+_GUARD: Final = "gamma_first_name >= 1 AND gamma_born_on >= 3"
+"""The first names have a Jaro-Winkler similarity of 0.7, and the birth dates differ by a slip or a month at most."""
 _COMPARISONS: Final = (
     compare.NameComparison("last_name"),
     compare.NameComparison("first_name"),
