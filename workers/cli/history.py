@@ -26,11 +26,11 @@ from workers.cli.submissions import show_answer
 from workers.client import Publisher
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
-from workers.history_page.fills import amount, dose, drug_name, has_days
-from workers.history_page.gaps import cautions_of, notices_of, similar_to
+from workers.history_page.fills import amount, dose, drug_name, has_days, has_end
+from workers.history_page.gaps import cautions_of, included, notices_of, similar_to
 from workers.history_page.page import answer_page, report_summary
 from workers.history_page.view import Row, view
-from workers.history_page.wording import brief, inline, patient_name, readable, sex
+from workers.history_page.wording import brief, comparison, inline, patient_name, readable, sex
 
 app = App(name="history", help="Show prescription histories, as users of the program see them.")
 
@@ -302,6 +302,8 @@ def _list(answer: HistoryAnswer) -> None:
         },
         json=False,
     )
+    for person in filter(comparison, answer.persons):
+        say_folded(f"{person.no}. {comparison(person)}")
     if answer.text:
         hint(answer.text)
 
@@ -351,7 +353,7 @@ def _cells(row: Row, *, is_clinical: bool) -> tuple[object, ...]:
     fill = row.fill
     return (
         fill.no, inline(fill.filled_on), drug_name(fill), amount(fill),
-        *((fill.days_supply, brief(fill.ends_on)) if has_days(fill) else ("unknown", "unknown")),
+        fill.days_supply if has_days(fill) else "unknown", brief(fill.ends_on) if has_end(fill) else "unknown",
         dose(fill) if is_clinical else "", readable(row.prescriber.name),
         readable(row.pharmacy.name), row.note,
     )  # fmt: skip
@@ -365,6 +367,7 @@ def _show_activity(report: HistoryReport) -> None:
     print_table(f"{counted(len(rows), 'fill')} of {report.subject}, {days}", columns, rows)
     for caution in cautions_of(report):
         say_folded(caution.text)
+    say_folded(included(report))
     _say_notices(report)
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
+from typing import Final
 
 from messages.history_report import (
     Assessment,
@@ -19,9 +20,19 @@ from messages.history_report import (
     Similar,
     Thresholds,
 )
-from workers.history_page.fills import has_days, has_unknown_mme, last_end, may_end_on, remarks
+from workers.history_page.fills import (
+    has_days,
+    has_end,
+    has_unknown_mme,
+    is_doubted,
+    is_treatment,
+    last_end,
+    may_end_on,
+    remarks,
+)
 from workers.history_page.gaps import LatePharmacy, cautions_of, has_mme, late_pharmacies, similar_to
 from workers.history_page.labels import Label, spaced
+from workers.history_page.repeats import counted, repeats_in
 from workers.history_page.timeline import (
     CLASSES,
     DAY,
@@ -34,6 +45,8 @@ from workers.history_page.timeline import (
     lanes_of,
 )
 from workers.history_page.wording import number
+
+_OPEN: Final = "End unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +90,8 @@ class Active:
 
     rows: Sequence[tuple[Row, date]]
     refills: Sequence[Row]
+    uncounted: Collection[int] = ()
+    """The numbers of the fills that may only repeat another one."""
 
     @property
     def fill(self) -> Fill:
@@ -89,20 +104,27 @@ class Active:
         return max(until for _, until in self.rows)
 
     @property
+    def counted(self) -> list[Fill]:
+        """Return the fills that add up to today's dose."""
+        return [row.fill for row, _ in self.rows if row.fill.no not in self.uncounted]
+
+    @property
     def mme(self) -> float:
         """Return the known MME of a day."""
-        return sum(row.fill.mme_per_day or 0 for row, _ in self.rows)
+        return sum(fill.mme_per_day or 0 for fill in self.counted)
 
     @property
     def mg(self) -> float:
-        """Return the known milligrams of buprenorphine of a day."""
-        return sum(row.fill.mg_per_day or 0 for row, _ in self.rows)
+        """Return the known milligrams of a day, for an opioid that has no MME."""
+        return sum(fill.mg_per_day or 0 for fill in self.counted)
 
     @property
     def is_partly_known(self) -> bool:
         """Return whether the dose may be higher."""
         fills = [row.fill for row, _ in self.rows]
-        return any(has_unknown_mme(fill) or (self.mg > 0 and fill.mg_per_day is None) for fill in fills)
+        lacks_mg = self.mg > 0 and any(fill.mg_per_day is None for fill in fills)
+        lacks_doses = len({bool(fill.daily_doses) for fill in fills}) > 1
+        return lacks_mg or lacks_doses or any(has_unknown_mme(fill) or is_doubted(fill) for fill in fills)
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,12 +162,12 @@ class View:
 
     @property
     def active(self) -> list[Active]:
-        """Return what the patient has today, opioids first. A refill that waits makes a supply longer."""
+        """Return the drugs that the patient has today, opioids first. A refill that waits makes a supply longer."""
         waiting = sorted(
-            (row for row in self.rows if row.fill.starts_on > self.today), key=lambda row: row.fill.starts_on
+            (row for row in self._drugs if row.fill.starts_on > self.today), key=lambda row: row.fill.starts_on
         )
-        drugs: dict[tuple[str, ...], tuple[list[tuple[Row, date]], list[Row]]] = {}
-        for row in sorted(self.rows, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)):
+        drugs: dict[tuple[object, ...], tuple[list[tuple[Row, date]], list[Row]]] = {}
+        for row in sorted(self._drugs, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)):
             if has_days(row.fill) and row.fill.starts_on <= self.today <= row.fill.ends_on:
                 rows, refills = drugs.setdefault(_product(row.fill), ([], []))
                 until = row.fill.ends_on
@@ -155,23 +177,32 @@ class View:
                         waiting.remove(refill)
                         refills.append(refill)
                 rows.append((row, until))
-        return [Active(*one) for one in drugs.values()]
+        in_use = [row.fill for rows, _ in drugs.values() for row, _ in rows]
+        adding = counted(in_use, repeats_in(self.report.fills))
+        uncounted = {fill.no for fill in in_use} - {fill.no for fill in adding}
+        found = (Active(rows, refills, uncounted) for rows, refills in drugs.values())
+        return [drug for drug in found if drug.counted]
+
+    @property
+    def following(self) -> list[Row]:
+        """Return the fills that wait for a supply of another strength or product to end, the next one first."""
+        named = {row.fill.no for drug in self.active for row in drug.refills} | repeats_in(self.report.fills)
+        waiting = (row for row in self._drugs if row.fill.starts_on > self.today and row.fill.no not in named)
+        return sorted(waiting, key=lambda row: row.fill.starts_on)
 
     @property
     def may_be_active(self) -> list[Row]:
-        """Return the fills without a days' supply that the patient may still use."""
-        return [row for row in self.rows if not has_days(row.fill) and may_end_on(row.fill) >= self.today]
+        """Return the fills with an unknown or doubted days' supply that the patient may still use."""
+        return [row for row in self._drugs if self._part_of(row.fill) == _OPEN and may_end_on(row.fill) >= self.today]
 
     @property
-    def is_calm(self) -> bool:
-        """Return whether green may be used. It reads as an all-clear, so nothing else on the page may ask for a look."""
-        active = self.active
-        is_mixed = any(one.fill.drug_class == "opioid" for one in active) and any(
-            one.fill.is_sedative for one in active
-        )
-        is_doubled = any(len(one.rows) > 1 for one in active)
-        is_doubtful = self.cautions or self.late or self.may_be_active
-        return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
+    def devices(self) -> list[int]:
+        """Return the numbers of the fills of diabetes supplies that the patient has today."""
+        return [row.fill.no for row in self.rows if row.fill.is_device and self.is_active(row.fill)]
+
+    @property
+    def _drugs(self) -> list[Row]:
+        return [row for row in self.rows if not row.fill.is_device]
 
     @property
     def unnamed_peak(self) -> float | None:
@@ -183,16 +214,20 @@ class View:
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:
         """Yield the parts of the table that have rows."""
-        parts: dict[str, list[Row]] = {"Active today": [], "End unknown": [], "Ended": []}
+        parts: dict[str, list[Row]] = {"Active today": [], _OPEN: [], "Ended": []}
         for row in self.rows:
-            known = "Active today" if self.is_active(row.fill) else "Ended"
-            parts[known if has_days(row.fill) else "End unknown"].append(row)
+            parts[self._part_of(row.fill)].append(row)
         yield from ((title, rows) for title, rows in parts.items() if rows)
+
+    def _part_of(self, fill: Fill) -> str:
+        if has_days(fill) and self.is_active(fill):
+            return "Active today"
+        return "Ended" if has_end(fill) else _OPEN
 
     @property
     def last_supply_on(self) -> date | None:
         """Return when the last supply ended, if that is known."""
-        return last_end(row.fill for row in self.rows if not (has_days(row.fill) and self.is_active(row.fill)))
+        return last_end(row.fill for row in self._drugs if not (has_days(row.fill) and self.is_active(row.fill)))
 
     @property
     def has_opioid(self) -> bool:
@@ -241,6 +276,17 @@ class View:
         """Return whether the patient still has some of this supply."""
         return fill.ends_on >= self.today
 
+    @property
+    def is_calm(self) -> bool:
+        """Return whether nothing on the page asks for a look. Release 0.2.0 offered this; the page gives no all-clear."""
+        active = self.active
+        is_mixed = any(one.fill.drug_class == "opioid" for one in active) and any(
+            one.fill.is_sedative for one in active
+        )
+        is_doubled = any(len(one.rows) > 1 for one in active)
+        is_doubtful = self.cautions or self.late or self.may_be_active or self.report.facts
+        return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
+
     # Release 0.1.0 offered these three. They count only what is known, so the page uses ``assessment`` instead.
 
     @property
@@ -280,7 +326,8 @@ def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
         )
         for fill in report.fills
     ]
-    active_until = [fill.ends_on for fill in report.fills if fill.ends_on >= today and period.to_on >= today]
+    drugs = [fill for fill in report.fills if not fill.is_device]
+    active_until = [fill.ends_on for fill in drugs if fill.ends_on >= today and period.to_on >= today]
     scale = Scale(period.from_on, min(max([period.to_on, *active_until]), period.to_on + 31 * DAY))
     return View(
         report=report,
@@ -294,13 +341,14 @@ def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
         scale=scale,
         steps=daily_steps(report.fills, scale),
         both=both,
-        lanes=lanes_of(report.fills, scale),
+        lanes=lanes_of(drugs, scale),
     )
 
 
-def _product(fill: Fill) -> tuple[str, ...]:
+def _product(fill: Fill) -> tuple[object, ...]:
     """Return what two fills of one drug share. Of unknown drugs and compounds only the number tells."""
-    return fill.drug, fill.strength, fill.form, fill.route, fill.ndc if fill.is_unknown or fill.is_compound else ""
+    ndc = fill.ndc if fill.is_unknown or fill.is_compound else ""
+    return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment(fill)
 
 
 def _note(fill: Fill, report: HistoryReport, both: Sequence[Run]) -> str:
