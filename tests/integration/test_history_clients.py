@@ -67,7 +67,7 @@ async def test_a_doctor_sees_the_history_on_a_terminal_and_as_a_page(site: Site,
     page = tmp_path / "robin.html"
     code, shown = await run(site, *PMP, "history", *ROBIN, "--html", str(page))
     assert (code, "Robin Example, born Jan 1, 1980" in shown) == (0, True), shown
-    assert "Active today    Oxycodone 10 mg, 30 MME a day, until" in shown
+    assert "Active today    Oxycodone 10 mg, 30 MME a day (20 mg), until" in shown
     assert "Could be the same patient: Robyn Example" in shown
     assert "<h2>Timeline</h2>" in page.read_text()
 

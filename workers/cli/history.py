@@ -28,9 +28,9 @@ from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
 from workers.history_page.fills import amount, dose, drug_name, has_days, has_end
 from workers.history_page.gaps import cautions_of, included, notices_of, similar_to
-from workers.history_page.page import answer_page, report_summary
+from workers.history_page.page import answer_page, differences, report_summary
 from workers.history_page.view import Row, view
-from workers.history_page.wording import brief, comparison, inline, patient_name, readable, sex
+from workers.history_page.wording import among_listed, brief, inline, patient_name, readable, sex
 
 app = App(name="history", help="Show prescription histories, as users of the program see them.")
 
@@ -256,7 +256,7 @@ async def _show_patient(client: HistoryClient, answer: HistoryAnswer, criteria: 
     if answer.outcome == "choose":
         numbers = wanted.choose
         if not (numbers or wanted.json):
-            _list(answer)
+            _list(answer, criteria)
             numbers = await asyncio.to_thread(_read_choice, answer.persons)
         if numbers:
             answer = await client.choose(numbers)
@@ -288,7 +288,7 @@ def write_page(file: Path, page: str) -> None:
         out.write(page)
 
 
-def _list(answer: HistoryAnswer) -> None:
+def _list(answer: HistoryAnswer, criteria: Criteria) -> None:
     print_list(
         "Which patient is it?",
         answer.persons,
@@ -298,12 +298,12 @@ def _list(answer: HistoryAnswer) -> None:
             "born": lambda one: inline(one.date_of_birth),
             "sex": lambda one: sex(one.gender),
             "town": lambda one: readable(one.town),
-            "compared with your request": lambda one: "same" if one.is_exact else "similar",
+            "compared with your request": lambda one: "same" if one.is_exact else f"other {differences(one, criteria)}",
         },
         json=False,
     )
-    for person in filter(comparison, answer.persons):
-        say_folded(f"{person.no}. {comparison(person)}")
+    for person in filter(among_listed, answer.persons):
+        say_folded(f"{person.no}. {among_listed(person)}")
     if answer.text:
         hint(answer.text)
 

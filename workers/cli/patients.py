@@ -59,13 +59,13 @@ _QUESTIONS: Final = {True: "Does one report show two persons?", False: "Are they
 async def list_(
     *,
     state: Annotated[State, Parameter(help="Only in this state. `merged` shows what can be undone.")] = "open",
-    before: Annotated[int, Parameter(help="Only smaller numbers, to see the next page.")] = EVERYTHING,
+    before: Annotated[int, Parameter(help="The last number of a page, to see the next one.")] = EVERYTHING,
     most: Most = 100,
     json: AsJson = False,
 ) -> None:
-    """List the proposals, newest first, without names."""
+    """List the proposals without names: open ones with the likeliest first, others with the newest."""
     async with existing_store(site_settings()) as store:
-        found = await store.read(lambda tx: proposals.listed(tx, state, before=before, most=most))
+        found = await store.read(lambda tx: proposals.ranked(tx, state, before=before, limit=most))
     at = now()
     print_list(
         f"Patients to compare ({state.replace('_', ' ')})",
@@ -98,6 +98,8 @@ async def show(no: No, /, *, why: Why, json: AsJson = False) -> None:
         return
     say(f"Proposal {no}: {_QUESTIONS[stored.is_mix]}")
     say_folded(f"Evidence: {_evidence(stored.evidence) or 'none. An administrator merged them without a proposal'}.")
+    if further := _evidence([fact for fact in found.evidence if fact not in stored.evidence]):
+        say_folded(f"Also compared: {further}.")
     if found.text:
         say_folded(f"The user wrote: {found.text}")
     if stored.reason:

@@ -28,6 +28,7 @@ _FILTERS: Final = (
     "full_name",
     "patient_name",
     "comparison",
+    "among_listed",
 )
 _FILL_FILTERS: Final = ("has_days", "has_end", "is_treatment", "is_doubted", "kind", "daily_dose", "earliness", "twice")
 
@@ -87,7 +88,7 @@ def differences(one: ListedPerson, criteria: Criteria) -> str:
         if str(getattr(one, name)).casefold() != str(getattr(criteria, name)).casefold()
     ]
     other = "middle name, sex or ZIP code" if one.animal_name is None else "animal or owner"
-    return " and ".join(found) or other
+    return wording.listing(found or (() if one.likeness else one.differs) or [other])
 
 
 def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:

@@ -68,6 +68,12 @@ def comparison(person: ListedPerson | Similar) -> str:
     return " ".join(f"{title}: {', '.join(facts)}." for title, facts in sides if facts)
 
 
+def among_listed(person: ListedPerson) -> str:
+    """Write how a person of a list compares with the others. Without a ``likeness``, the facts are about the search."""
+    facts = comparison(person) if person.likeness else ""
+    return f"Resembles another record here. {facts}" if facts else ""
+
+
 def within(name: str) -> str:
     """Write a drug's name inside a sentence: oxycodone."""
     return name[:1].lower() + name[1:] if name[1:2].islower() else name

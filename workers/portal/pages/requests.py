@@ -124,7 +124,7 @@ def _particulars(one: ListedPerson, request: ListedRequest) -> str:
         compared = "Same name and birth date as in your search."
     else:
         compared = f"Differs from your search: {differences(one, request.patient)}."
-    return f"{', '.join(filter(None, facts))}. {compared} {words.comparison(one)}".rstrip()
+    return f"Record {one.no}. {', '.join(filter(None, facts))}. {compared} {words.among_listed(one)}".rstrip()
 
 
 def _reopening(visit: Visit, request: ListedRequest) -> Form:

@@ -118,7 +118,8 @@ def _without_history(answer: HistoryAnswer, link: str) -> list[Json]:
     }
     apart = [name for field, name in facts.items() if len({getattr(one, field) for one in exact}) > 1]
     advice = f"They differ, so send {' and '.join(apart)}." if apart else "They have the same name and birth date."
-    if not apart and (differing := [*dict.fromkeys(fact for one in exact for fact in one.differs or ())]):
+    differing = [*dict.fromkeys(fact for one in exact if one.likeness for fact in one.differs or ())]
+    if differing and not apart:
         advice += f" Their records differ in {listing(differing)}."
     if not exact:
         advice = "None fits exactly. Check name and birth date, and leave out a ZIP code that may be new."

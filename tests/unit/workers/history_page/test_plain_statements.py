@@ -149,11 +149,16 @@ def test_rule_85_only_the_other_persons_stand_under_the_caution(likeness):
     assert "person 1" in rest
 
 
-def test_a_list_says_what_agrees_and_what_differs():
-    answer = HistoryAnswer(
-        message_id="m", request_id="r", outcome="choose", persons=(ListedPerson(**BILL, **COMPARED),)
+@pytest.mark.parametrize(
+    ("likeness", "words"),
+    [("probable", "another record here. Agrees: last name. Differs: ZIP code."), (None, "Other</b> ZIP code</td>")],
+)
+def test_a_list_says_what_differs_from_another_record_or_from_the_search(likeness, words):
+    robin = ListedPerson(
+        **BILL | {"first_name": "ROBIN"}, likeness=likeness, agrees=("last name",), differs=("ZIP code",)
     )
-    assert "Agrees: last name, birth date. Differs: first name." in answer_page(answer, report().criteria, "ADA")
+    answer = HistoryAnswer(message_id="m", request_id="r", outcome="choose", persons=(robin,))
+    assert words in answer_page(answer, report().criteria, "ADA")
 
 
 @pytest.mark.parametrize("reader", [{}, {"thresholds": None, "assessments": None, "cautions": ()}])

@@ -147,7 +147,10 @@ def test_facts_weak_persons_and_the_time_of_completeness_are_no_warnings():
 
 
 def test_a_choice_between_equal_names_says_what_differs():
-    persons = tuple(ListedPerson(**BILL | {"no": no}, is_exact=True, differs=("identity number",)) for no in (1, 2))
+    persons = tuple(
+        ListedPerson(**BILL | {"no": no}, is_exact=True, likeness="probable", differs=("identity number",))
+        for no in (1, 2)
+    )
     assert "differ in identity number" in json.dumps(answered("choose", persons=persons))
 
 
