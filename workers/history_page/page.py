@@ -25,6 +25,7 @@ _FILTERS: Final = (
     "readable",
     "phone",
     "css_text",
+    "breakable",
     "full_name",
     "patient_name",
     "comparison",

@@ -112,6 +112,11 @@ def phone(text: str) -> str:
     return f"{digits[:3]}-{digits[3:6]}-{digits[6:]}" if len(digits) == 10 and digits.isdecimal() else text
 
 
+def breakable(text: str) -> Markup:
+    """Write Hydrocodone/acetaminophen so that a narrow screen breaks it at the slash."""
+    return Markup("/<wbr>").join(re.split(r"(?<=[a-z]{3})/(?=[A-Za-z]{3})", text))
+
+
 def css_text(text: str) -> Markup:
     """Write any text as a CSS string, for the head of each printed page. Nothing in a name can end the string."""
     written = "".join(sign if sign.isascii() and sign.isalnum() else f"\\{ord(sign):x} " for sign in text)

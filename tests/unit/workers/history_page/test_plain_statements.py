@@ -62,6 +62,11 @@ def test_each_active_drug_has_its_daily_dose(fields, line):
     assert line in report_summary(report(fill(1, 5, **fields)))
 
 
+def test_a_long_name_breaks_at_its_slash_and_is_escaped_once():
+    page = body(report(fill(1, 5, drug="Codeine/aspirin <i>", strength="30/325 mg")))
+    assert "<b>Codeine/<wbr>aspirin &lt;i&gt; 30/325 mg</b>" in page
+
+
 def test_fills_at_once_add_up_their_doses():
     fills = (fill(no, no, **ALPRAZOLAM, daily_doses=doses(alprazolam=no)) for no in (1, 2))
     assert "Alprazolam 0.5 mg, 2 fills at once, 3 mg a day" in report_summary(report(*fills))
@@ -124,7 +129,7 @@ def test_a_doubted_days_supply_makes_the_dose_a_lower_bound():
 
 def test_a_doubted_supply_may_be_active_for_as_long_as_was_reported():
     made = report(fill(1, 60, **OXYCODONE, marks=("days_supply_doubted",), days_supply=300))
-    assert "May be active Oxycodone 10 mg, fill 1 of October 8, days' supply doubted" in report_summary(made)
+    assert "May be active Oxycodone 10 mg, fill 1 of October 8, days' supply doubted (300 days)" in report_summary(made)
     assert "ended" not in body(made).lower()
 
 
