@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
-from markupsafe import Markup
+from markupsafe import Markup, escape
 
 from messages.history_report import Identity, ListedPerson, ReportedPatient, Similar
 
@@ -114,7 +114,8 @@ def phone(text: str) -> str:
 
 def breakable(text: str) -> Markup:
     """Write Hydrocodone/acetaminophen so that a narrow screen breaks it at the slash."""
-    return Markup("/<wbr>").join(re.split(r"(?<=[a-z]{3})/(?=[A-Za-z]{3})", text))
+    written = re.sub(r"(?<=[a-z]{3})/(?=[A-Za-z]{3})", "/<wbr>", escape(text))
+    return Markup(written)  # noqa: S704 - the text was escaped
 
 
 def css_text(text: str) -> Markup:
