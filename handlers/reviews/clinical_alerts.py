@@ -67,7 +67,7 @@ def alerts_of(supplies: Sequence[Supply], policy: Policy, since: date = date.min
 
 def mme_on(supplies: Iterable[Supply], day: date) -> Decimal:
     """Return the known MME of one day, from supplies that ``with_refills`` has placed."""
-    return sum((daily_mme(supply) or 0 for supply in supplies if supply.covers(day)), Decimal(0))
+    return sum((daily_mme(supply) or Decimal(0) for supply in supplies if supply.covers(day)), Decimal(0))
 
 
 def reached(levels: Iterable[Level]) -> list[list[Level]]:

@@ -3,6 +3,7 @@
 import random
 from collections import Counter
 from dataclasses import replace
+from datetime import UTC
 
 import pytest
 
@@ -11,8 +12,9 @@ from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
 from handlers.reviews.clinical_alerts import alerts_of, mme_on
 from handlers.reviews.refills import with_refills
-from handlers.reviews.supply import daily_mme
+from handlers.reviews.supply import daily_mme, supply_for_alerts
 from store.dispensing.drugs import Composition, Knowledge
+from store.reviews.treatments import PatientRecord
 from tests.unit.handlers.reviews.test_assessment import DRUGS, FIRST, POLICY, fill, on, used
 
 MME, OVERLAP, MANY = "daily_mme", "opioid_with_benzodiazepine", "prescribers_and_dispensers"
@@ -249,3 +251,26 @@ def test_a_doubted_supply_proves_only_its_first_month():
     ]
     assert result(MME, [doubted, fill(28, quantity=85)]) == ("cannot_tell", 85)
     assert used(doubted, fill(60))[1] == (60, 89, None)
+
+
+@pytest.mark.parametrize(
+    ("ingredient", "marks", "rules"),
+    [
+        ("methadone", "", {MME, OVERLAP, MANY}),
+        ("methadone", "exempt:treatment", {OVERLAP}),
+        ("methadone", "exempt:inpatient", set()),
+        ("oxycodone", "exempt:treatment", set()),
+    ],
+)
+def test_of_exempt_records_only_a_clinics_methadone_counts_and_only_for_the_overlap(ingredient, marks, rules):
+    day, known = on(0).isoformat(), known_as("drug", ingredient, "10 mg", "tablet")["known"]
+    record = PatientRecord(0, "", day, "D2", "1", 0, "140", 0, "", "B", day, 14, "drug", int(not marks))
+    row = {"original": "{}", "marks": marks, "species": "01", "revision": 1, "received_on": day}
+    supplies = [supply for supply in (supply_for_alerts(record, row, known, UTC), fill(1, "alp")) if supply]
+    assert {alert.rule for alert in alerts_of(supplies, POLICY)} == rules
+
+
+def test_a_diabetes_supply_counts_for_no_prescriber():
+    strips = fill(0, by="B", at="D2", **known_as("strips", schedule="", drug_class="device"))
+    assert strips.is_device
+    assert result(MANY, [fill(0), strips]) == ("not_reached", 1)
