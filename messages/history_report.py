@@ -111,7 +111,7 @@ class Fill(Shown):
 
     ``days_early`` is what was left of the supply before as dispensed, and ``days_saved`` what early fills have added up to.
     A fill with the mark ``possible_duplicate`` may be the fill ``same_as``, reported again; the pair counts once. With the mark
-    ``days_supply_doubted``, the daily dose may be higher than shown.
+    ``days_supply_doubted``, the daily dose may be higher than shown, and ``ends_on`` is after 30 days.
     """
 
     no: int

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import date
 from typing import Final
 
+from handlers.drugs.products import is_buprenorphine, is_gabapentinoid
 from handlers.history.supplies import Dispensed
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.unread_records import Unread
@@ -24,7 +25,6 @@ from store.contract import Transaction
 from store.history import fills as stored_fills
 
 _CAREFUL_MME: Final = 50
-_GABAPENTINOIDS: Final = frozenset({"gabapentin", "gabapentin enacarbil", "pregabalin"})
 _ANIMAL_FILLS_MAX: Final = 1000
 
 _Drug = tuple[str, str]
@@ -33,7 +33,7 @@ _Drug = tuple[str, str]
 
 def facts_of(found: Sequence[Dispensed], fills: Sequence[Fill], span: Span) -> list[Fact]:
     """Return the drugs that were last used together within the span. ``fills`` are the report's for ``found``."""
-    drugs = [(fill, set(_drugs_in(dispensed, fill))) for dispensed, fill in zip(found, fills, strict=True)]
+    drugs = [(fill, set(_drugs_in(dispensed))) for dispensed, fill in zip(found, fills, strict=True)]
     rules: Mapping[str, tuple[set[str], Callable[[Collection[_Drug]], str]]] = {
         "several_sedatives": ({"sedative"}, _several_sedatives),
         "treatment_with_opioid": ({"treatment", "opioid"}, _treatment_with_opioid),
@@ -78,15 +78,15 @@ async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) 
     return [Fact(code="animals_have_fills", text=text)]
 
 
-def _drugs_in(dispensed: Dispensed, fill: Fill) -> Iterator[_Drug]:
+def _drugs_in(dispensed: Dispensed) -> Iterator[_Drug]:
     for drug in dispensed.drugs:
         ingredient = (drug.composition.ingredient or drug.name).lower()
         if drug.is_sedative:
             yield "sedative", ingredient
-        if ingredient in _GABAPENTINOIDS:
+        if is_gabapentinoid(drug):
             yield "gabapentinoid", ingredient
         if drug.drug_class == "opioid":
-            is_treatment = "treatment_program" in fill.marks or ingredient.startswith("buprenorphine")
+            is_treatment = dispensed.supply.is_clinic_methadone or is_buprenorphine(drug)
             yield "treatment" if is_treatment else "opioid", ingredient
 
 

@@ -24,8 +24,8 @@ from handlers.history.supplies import Dispensed, Dispensings, dispensed_to, show
 from handlers.patients.keys import Person
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Assessed, Span, assess
-from handlers.reviews.clinical_alerts import levels_of
-from handlers.reviews.supply import Supply, daily_mme
+from handlers.reviews.clinical_alerts import levels_of, mme_on
+from handlers.reviews.supply import Supply
 from messages.history import Criteria, Period
 from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
 from store.contract import Row, Transaction
@@ -201,8 +201,9 @@ async def _report_of(
     today = policy.local_date(now)
     prescribers = prescribers_of(found)
     pharmacies = await with_duties(tx, await pharmacies_of(tx, found), policy, today)
+    numbers = {one.record.key: no for no, one in enumerate(found, start=1)}
     fills = tuple(
-        fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical)
+        fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical, numbers=numbers)
         for no, one in enumerate(found, start=1)
     )
     doubts = cautions.about_fills(fills, is_pending=known.is_doubtful) + cautions.about_animals(found)
@@ -253,7 +254,7 @@ def _amounts(
     _, overlap, mme = assessed
     is_current = request.period.to_on >= today
     is_complete = is_whole and is_current and all(one.may_end_on < today for one in mme.unassessed)
-    active = sum(daily_mme(one) or 0 for one in supplies if one.covers(today))
+    active = mme_on(supplies, today)
     return {
         "active_mme": None if request.audience == "examiner" and not is_current else round(float(active), 1),
         "mme_is_complete": is_complete,

@@ -63,3 +63,11 @@ async def test_the_fills_of_the_patients_animals_are_counted(clinic):
     report = await clinic.report()
     assert "have 2 fills in this period" in stated(report)["animals_have_fills"]
     assert len(report.fills) == 1
+
+
+async def test_two_records_of_one_fill_name_each_other(clinic):
+    number = await clinic.fill(products.OXYCODONE_5, 60, 30, -5)
+    await clinic.fill(products.OXYCODONE_5, 90, 30, -5, prescription_number=number)
+    report = await clinic.report()
+    assert [(fill.no, fill.same_as) for fill in report.fills] == [(1, 2), (2, 1)]
+    assert [(caution.code, caution.fills) for caution in report.cautions] == [("possible_duplicate", (1, 2))]
