@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
-from markupsafe import Markup
+from markupsafe import Markup, escape
 
 from messages.history_report import Identity, ListedPerson, ReportedPatient, Similar
 
@@ -68,6 +68,12 @@ def comparison(person: ListedPerson | Similar) -> str:
     return " ".join(f"{title}: {', '.join(facts)}." for title, facts in sides if facts)
 
 
+def among_listed(person: ListedPerson) -> str:
+    """Write how a person of a list compares with the others. Without a ``likeness``, the facts are about the search."""
+    facts = comparison(person) if person.likeness else ""
+    return f"Resembles another record here. {facts}" if facts else ""
+
+
 def within(name: str) -> str:
     """Write a drug's name inside a sentence: oxycodone."""
     return name[:1].lower() + name[1:] if name[1:2].islower() else name
@@ -104,6 +110,12 @@ def phone(text: str) -> str:
     """Write 8605550107 as 860-555-0107."""
     digits = re.sub(r"\D", "", text).removeprefix("1") if len(text) != 10 else text
     return f"{digits[:3]}-{digits[3:6]}-{digits[6:]}" if len(digits) == 10 and digits.isdecimal() else text
+
+
+def breakable(text: str) -> Markup:
+    """Write Hydrocodone/acetaminophen so that a narrow screen breaks it at the slash."""
+    written = re.sub(r"(?<=[a-z]{3})/(?=[A-Za-z]{3})", "/<wbr>", escape(text))
+    return Markup(written)  # noqa: S704 - the text was escaped
 
 
 def css_text(text: str) -> Markup:

@@ -62,6 +62,11 @@ def test_each_active_drug_has_its_daily_dose(fields, line):
     assert line in report_summary(report(fill(1, 5, **fields)))
 
 
+def test_a_long_name_breaks_at_its_slash_and_is_escaped_once():
+    page = body(report(fill(1, 5, drug="Codeine/aspirin <i>", strength="30/325 mg")))
+    assert "<b>Codeine/<wbr>aspirin &lt;i&gt; 30/325 mg</b>" in page
+
+
 def test_fills_at_once_add_up_their_doses():
     fills = (fill(no, no, **ALPRAZOLAM, daily_doses=doses(alprazolam=no)) for no in (1, 2))
     assert "Alprazolam 0.5 mg, 2 fills at once, 3 mg a day" in report_summary(report(*fills))
@@ -124,7 +129,7 @@ def test_a_doubted_days_supply_makes_the_dose_a_lower_bound():
 
 def test_a_doubted_supply_may_be_active_for_as_long_as_was_reported():
     made = report(fill(1, 60, **OXYCODONE, marks=("days_supply_doubted",), days_supply=300))
-    assert "May be active Oxycodone 10 mg, fill 1 of October 8, days' supply doubted" in report_summary(made)
+    assert "May be active Oxycodone 10 mg, fill 1 of October 8, days' supply doubted (300 days)" in report_summary(made)
     assert "ended" not in body(made).lower()
 
 
@@ -149,11 +154,16 @@ def test_rule_85_only_the_other_persons_stand_under_the_caution(likeness):
     assert "person 1" in rest
 
 
-def test_a_list_says_what_agrees_and_what_differs():
-    answer = HistoryAnswer(
-        message_id="m", request_id="r", outcome="choose", persons=(ListedPerson(**BILL, **COMPARED),)
+@pytest.mark.parametrize(
+    ("likeness", "words"),
+    [("probable", "another record here. Agrees: last name. Differs: ZIP code."), (None, "Other</b> ZIP code</td>")],
+)
+def test_a_list_says_what_differs_from_another_record_or_from_the_search(likeness, words):
+    robin = ListedPerson(
+        **BILL | {"first_name": "ROBIN"}, likeness=likeness, agrees=("last name",), differs=("ZIP code",)
     )
-    assert "Agrees: last name, birth date. Differs: first name." in answer_page(answer, report().criteria, "ADA")
+    answer = HistoryAnswer(message_id="m", request_id="r", outcome="choose", persons=(robin,))
+    assert words in answer_page(answer, report().criteria, "ADA")
 
 
 @pytest.mark.parametrize("reader", [{}, {"thresholds": None, "assessments": None, "cautions": ()}])
