@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from handlers.patients.lookup import PatientLookup
 from handlers.patients.namesakes import differing_in
+from handlers.patients.originals import patient_text
 from handlers.patients.together import counted_together
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of, counted_days, switched_on
@@ -125,8 +126,10 @@ async def _groups(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> list[_Gr
 
 
 def _is_written_alike(fills: Collection[_Fill]) -> bool:
-    entries = differing_in(fill.row for fill in fills) if len(fills) > 1 else ()
-    return len({(entry.traits, entry.zip, entry.original("PAT12")) for entry in entries}) <= 1
+    if len(fills) == 1 or len({(fill.row["dispenser"], patient_text(fill.row["original"])) for fill in fills}) == 1:
+        return True
+    entries = differing_in(fill.row for fill in fills)
+    return len({(entry.traits, entry.zip, entry.original("PAT12")) for entry in entries}) == 1
 
 
 def _crossings(groups: Iterable[_Group], since: Mapping[str, str], policy: Policy) -> Iterator[tuple[Crossing, Basis]]:
@@ -179,6 +182,9 @@ def _alerts_of(fills: Mapping[RecordKey, _Fill], policy: Policy) -> list[Clinica
     Such an alert is raised on the first day on which a fill that was sent here counts, if the threshold is still crossed.
     """
     found = [fill.supply for fill in fills.values()]
+    policy = _within_reach(found, policy)
+    if not any(switched_on(policy)):
+        return []
     if not any(fill.is_imported for fill in fills.values()):
         return alerts_of(found, policy)
     own = [supply for supply in with_refills(found) if not fills[supply.key].is_imported]
@@ -189,6 +195,18 @@ def _alerts_of(fills: Mapping[RecordKey, _Fill], policy: Policy) -> list[Clinica
             prescribers = alert.prescribers | {supply.prescriber for day, supply in starts if day == raised_on}
             raised.append(ClinicalAlert(alert.rule, raised_on, prescribers, alert.last_on))
     return raised
+
+
+def _within_reach(found: Sequence[Supply], policy: Policy) -> Policy:
+    """Switch off the rules that these supplies cannot reach on any day. Going through the days takes most of the time."""
+    off: dict[str, int] = {}
+    if len({supply.prescriber for supply in found}) < policy.alert_prescribers:
+        off |= {"alert_prescribers": 0, "alert_dispensers": 0}
+    if not any(supply.holds("opioid") for supply in found):
+        off |= {"alert_daily_mme": 0, "alert_opioid_with_benzodiazepine": False}
+    elif not any(supply.holds("benzodiazepine") for supply in found):
+        off["alert_opioid_with_benzodiazepine"] = False
+    return policy.model_copy(update=off)
 
 
 def _starts(alert: ClinicalAlert, placed: Iterable[Supply], policy: Policy) -> list[tuple[date, Supply]]:
