@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from messages.patient import PatientMergeDeclined, PatientMerged
+from messages.patient import PatientMerged, PatientMergeDeclined
 from tests.clinical import products as p
 from tests.clinical.clinic import day
 from tests.clinical.reading import MME, OVERLAP
