@@ -36,9 +36,9 @@ WHERE no IN (SELECT no FROM patient_proposals WHERE patient_id = :patient_key
         <> coalesce((SELECT a.patient_id FROM patient_aliases AS a WHERE a.patient_key = patient_proposals.other_id), other_id)
 
 -- name: decide
--- Changes 0 rows if somebody has decided already.
+-- Changes 0 rows if somebody has decided already. With ||, no engine reads all open proposals.
 UPDATE patient_proposals SET state = :state, decided_at = :decided_at, decided_by = :decided_by, reason = :reason
-WHERE no = :no AND state = 'open'
+WHERE no = :no AND state || '' = 'open'
 
 -- name: of_key
 -- All proposals that name a patient id.

@@ -161,9 +161,9 @@ async def test_proposals_are_listed_with_the_most_bits_first(office):
     """Against a relative, a slip in the last name has 12 bits, one in the first name 8, and another last name 9."""
     for number, (first_name, last_name) in enumerate((("Maria", "Olmeda"), ("Marya", "Olmedo"), ("Maria", "Nettle"))):
         for names in (MARIA[:2], (first_name, last_name)):
-            await office.fills(*names, f"19{number + 3}{number}-0{number + 1}-1{number}")
+            await office.fills(*names, f"{1930 + 20 * number}-0{number + 1}-1{number}")
     found = await proposals(office)
-    assert [proposal.persons[0].date_of_birth.year for proposal in found] == [1930, 1952, 1941]
+    assert [proposal.persons[0].date_of_birth.year for proposal in found] == [1930, 1970, 1950]
     assert "different last name" in found[1].evidence
     rest = await office.open(PatientProposalsListed, administrator="a@example.org", before=found[1].no)
     assert rest.proposals == (found[2],)
