@@ -16,7 +16,6 @@ from jellyfish import damerau_levenshtein_distance, jaro_winkler_similarity
 from nicknames import NickNamer
 
 Likeness = Literal["none", "weak", "probable", "same"]
-_Words = tuple[str, ...]
 _LIKENESSES: Final = ("none", "weak", "probable", "same")
 SAME_BITS: Final = 10
 PROBABLE_BITS: Final = 5
@@ -245,78 +244,74 @@ def may_reach(verdict: Verdict, likeness: Literal["weak", "probable"]) -> bool:
     return verdict.stranger + gain >= PROBABLE_BITS and verdict.relative + 9 >= PROBABLE_BITS
 
 
+@dataclass(frozen=True, slots=True)
+class _Name:
+    """A name with what comparing it needs. ``full_names`` are those of which its first word is a short form."""
+
+    words: tuple[str, ...]
+    text: str
+    letters: frozenset[str]
+    full_names: frozenset[str]
+
+
+@lru_cache(maxsize=16_384)
+def _name(words: tuple[str, ...]) -> _Name:
+    text = "".join(words)
+    return _Name(words, text, frozenset(text), frozenset(_nicknames().canonicals_of(words[0]) if words else ()))
+
+
 def _names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
     """Return the levels of the last and the first name, and the bits of their rarity. They may be in each other's field."""
     if form.last > other.last:  # Nobody knows whose names are exchanged, and the order must not decide it.
         form, other = other, form
-    last, first, is_crosswise = _name_levels(form.last, form.first, other.last, other.first)
-    other_last, other_first, bits = (other.first, other.last, -2.0) if is_crosswise else (other.last, other.first, 0.0)
-    if last in _CLOSE:
-        bits += counts.bits_of_name("last", "".join(form.last), "".join(other_last))
-    if first in _CLOSE:
-        bits += counts.bits_of_name("first", "".join(form.first), "".join(other_first))
-    elif first == "other" and (form.first[0] in other.middle or other.first[0] in form.middle):
-        first = "middle"
-    return last, first, bits
-
-
-@lru_cache(maxsize=2048)  # A search and its hints compare the same names.
-def _name_levels(last: _Words, first: _Words, other_last: _Words, other_first: _Words) -> tuple[str, str, bool]:
-    """Return the levels of the last and the first name, and whether they were compared crosswise."""
-    straight = _name_level(last, other_last), _first_level(first, other_first)
-    is_exchanged = last == other_first != other_last == first
-    if is_exchanged or (
-        _CLOSE.isdisjoint(straight) and (_may_be_close(last, other_first) or _may_be_close(first, other_last))
-    ):
+    last, first, other_last, other_first = _name(form.last), _name(form.first), _name(other.last), _name(other.first)
+    last_level, first_level, bits = _name_level(last, other_last), _first_level(first, other_first), 0.0
+    is_exchanged = last.text == other_first.text != other_last.text == first.text
+    if is_exchanged or (last_level not in _CLOSE and first_level not in _CLOSE):
         crosswise = _name_level(last, other_first), _first_level(first, other_last)
         if not _CLOSE.isdisjoint(crosswise):
-            return *crosswise, True
-    return *straight, False
+            (last_level, first_level), other_last, other_first, bits = crosswise, other_first, other_last, -2.0
+    if last_level in _CLOSE:
+        bits += counts.bits_of_name("last", last.text, other_last.text)
+    if first_level in _CLOSE:
+        bits += counts.bits_of_name("first", first.text, other_first.text)
+    elif first_level == "other" and (form.first[0] in other.middle or other.first[0] in form.middle):
+        first_level = "middle"
+    return last_level, first_level, bits
 
 
-def _may_be_close(words: _Words, others: _Words) -> bool:
-    """Tell cheaply what most strangers fail: a slip leaves the first or the last letter as it is."""
-    if len(words) + len(others) > 2:
-        return True
-    name, other = words[0], others[0]
-    return name[:1] == other[:1] or name[-1:] == other[-1:] or name in _full_names(other) or other in _full_names(name)
-
-
-def _name_level(words: tuple[str, ...], others: tuple[str, ...]) -> str:
-    name, other = "".join(words), "".join(others)
-    if name == other:
+def _name_level(name: _Name, other: _Name) -> str:
+    text, other_text = name.text, other.text
+    if text == other_text:
         return "equal"
-    if name in _NO_NAMES or other in _NO_NAMES:
+    if text in _NO_NAMES or other_text in _NO_NAMES:
         return ""
-    if len(words) + len(others) > 2 and any(len(word) > 1 and word in others for word in words):
+    if len(name.words) + len(other.words) > 2 and any(len(word) > 1 and word in other.words for word in name.words):
         return "word"
-    if len(name) == 1 or len(other) == 1:
-        return "initial" if name[0] == other[0] else "other"
-    return _spelling_level(name, other)
-
-
-def _spelling_level(name: str, other: str) -> str:
-    # Both measures are slow. Names that are similar, or two slips apart, pass these bounds.
-    letters = set(name)
-    if (
-        len(letters.difference(other)) > max(2, len(name) // 2)
-        or (similarity := jaro_winkler_similarity(name, other)) < 0.7
-    ):
+    # Measuring is slow, and most strangers end here: two slips change at most four letters.
+    if text[0] != other_text[0] and len(name.letters ^ other.letters) > 4:
         return "other"
-    slips = damerau_levenshtein_distance(name, other)
-    if slips == 1 and max(len(name), len(other)) >= 4:
+    return _spelling_level(text, other_text)
+
+
+def _spelling_level(text: str, other: str) -> str:
+    shorter, longer = sorted((len(text), len(other)))
+    if shorter == 1:
+        return "initial" if text[0] == other[0] else "other"
+    similarity = jaro_winkler_similarity(text, other)
+    slips = damerau_levenshtein_distance(text, other) if similarity >= 0.7 else None  # two slips never lower it more
+    if slips == 1 and longer >= 4:
         return "slip"
-    return "similar" if similarity >= 0.88 or (slips == 2 and min(len(name), len(other)) >= 5) else "other"
+    return "similar" if similarity >= 0.88 or (slips == 2 and shorter >= 5) else "other"
 
 
-def _first_level(words: tuple[str, ...], others: tuple[str, ...]) -> str:
-    level = _name_level(words, others)
+def _first_level(name: _Name, other: _Name) -> str:
+    level = _name_level(name, other)
     if level in ("equal", "word", ""):
         return level
-    full_names, other_full_names = _full_names(words[0]), _full_names(others[0])
-    if words[0] in other_full_names or others[0] in full_names:
+    if name.words[0] in other.full_names or other.words[0] in name.full_names:
         return "nickname"
-    return level if level == "slip" or full_names.isdisjoint(other_full_names) else "similar"
+    return level if level == "slip" or name.full_names.isdisjoint(other.full_names) else "similar"
 
 
 @cache
@@ -324,15 +319,9 @@ def _nicknames() -> NickNamer:
     return NickNamer()
 
 
-@lru_cache(maxsize=16_384)
-def _full_names(name: str) -> frozenset[str]:
-    """Return the names of which this one is a short form."""
-    return frozenset(_nicknames().canonicals_of(name))
-
-
 def are_nicknames(name: str, other: str) -> bool:
     """Tell whether two words are one name, or short forms of one."""
-    return not {name, *_full_names(name)}.isdisjoint({other, *_full_names(other)})
+    return not {name, *_name((name,)).full_names}.isdisjoint({other, *_name((other,)).full_names})
 
 
 def _is_slip(text: str, other: str) -> bool:
