@@ -47,12 +47,13 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
 def _send_alert_digest(
     context: Context, prescriber: Prescriber, noticed_on: date, counts: Sequence[CrossingCount]
 ) -> None:
-    doubtful = sum(count.doubtful for count in counts)
+    facts: dict[str, str | int] = {"name": prescriber.name, "alert_count": sum(count.alerts for count in counts)}
+    if doubtful := sum(count.doubtful for count in counts):
+        facts["doubtful_count"] = doubtful
     context.notify(
         "review.alert_digest",
         prescriber.email,
-        {"name": prescriber.name, "alert_count": sum(count.alerts for count in counts)}
-        | ({"doubtful_count": doubtful} if doubtful else {}),
+        facts,
         occasion=f"{prescriber.account_id}:{noticed_on.isoformat()}",
         is_per_address=False,
         due_at=context.reminders_due_at,
