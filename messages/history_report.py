@@ -110,8 +110,9 @@ class Fill(Shown):
     of any class. ``mg_per_day`` is the dose of buprenorphine, and of methadone with the mark ``treatment_program``.
 
     ``days_early`` is what was left of the supply before as dispensed, and ``days_saved`` what early fills have added up to.
-    A fill with the mark ``possible_duplicate`` may be the fill ``same_as``, reported again; the pair counts once. With the mark
-    ``days_supply_doubted``, the daily dose may be higher than shown, and ``ends_on`` is after 30 days.
+    A fill with the mark ``possible_duplicate`` may be the fill ``same_as``, reported again. The pair counts once, and
+    the one that does not count also has the mark ``repeat``.
+    With the mark ``days_supply_doubted``, the daily dose may be higher than shown, and ``ends_on`` is after 30 days.
     """
 
     no: int

@@ -32,7 +32,7 @@ _ANIMAL: Final = Caution(
 _OF_MARKS: Final = {
     "possible_duplicate": "One fill may be reported twice: see {fills}. "
     "Such a pair counts once, at the higher dose. Ask the pharmacy.",
-    "days_supply_doubted": "The days' supply in {fills} is hardly possible. "
+    "days_supply_doubted": "The days' supply in {fills} is longer than such a prescription can be. "
     "The daily dose may be higher than shown. Ask the pharmacy.",
 }
 

@@ -45,17 +45,19 @@ def facts_of(found: Sequence[Dispensed], fills: Sequence[Fill], span: Span) -> l
         if last := _last_day_together(concerned, span, describe):
             day, text = last
             numbers = tuple(fill.no for fill, _ in concerned if fill.starts_on <= day <= fill.ends_on)
-            facts.append(Fact(code=code, text=f"{text}, {_when(day, span)}.", fills=numbers))
+            facts.append(Fact(code=code, text=f"{_when(day, span)}: {text}.", fills=numbers))
     return facts
 
 
-def about_dose(levels: Sequence[Level], span: Span, threshold: float) -> list[Fact]:
+def about_dose(levels: Sequence[Level], span: Span, threshold: float, *, is_complete: bool) -> list[Fact]:
     """Return the last daily MME of 50 or more, unless it has reached the threshold: then the indicator says it."""
     high = [level for level in levels if level.value >= _CAREFUL_MME and span.first_on <= level.last_on]
     last = max((level for level in high if level.first_on <= span.last_on), default=None)
     if last is None or last.value >= threshold:
         return []
-    text = f"{last.value:g} MME a day, {_when(min(last.last_on, span.last_on), span)}."
+    text = (
+        f"{_when(min(last.last_on, span.last_on), span)}: {'' if is_complete else 'at least '}{last.value:g} MME a day."
+    )
     advice = f"From {_CAREFUL_MME} MME, the CDC advises to reassess and to offer naloxone."
     return [Fact(code="fifty_mme", text=f"{text} {advice}")]
 
@@ -85,9 +87,12 @@ def _drugs_in(dispensed: Dispensed) -> Iterator[_Drug]:
             yield "sedative", ingredient
         if is_gabapentinoid(drug):
             yield "gabapentinoid", ingredient
-        if drug.drug_class == "opioid":
-            is_treatment = dispensed.supply.is_clinic_methadone or is_buprenorphine(drug)
-            yield "treatment" if is_treatment else "opioid", ingredient
+        if is_buprenorphine(drug):
+            yield "treatment", "buprenorphine"
+        elif dispensed.supply.is_clinic_methadone:
+            yield "treatment", "methadone from a treatment program"
+        elif drug.drug_class == "opioid":
+            yield "opioid", ingredient
 
 
 def _last_day_together(
@@ -109,18 +114,17 @@ def _last_day_together(
 
 
 def _several_sedatives(drugs: Collection[_Drug]) -> str:
-    return f"{len(drugs)} sedatives at once: {_named(drugs, 'sedative')}" if len(drugs) > 1 else ""
+    return f"{len(drugs)} sedatives at once ({_named(drugs, 'sedative')})" if len(drugs) > 1 else ""
 
 
 def _treatment_with_opioid(drugs: Collection[_Drug]) -> str:
-    treatment = _named(drugs, "treatment").replace("methadone", "methadone from a treatment program")
-    others = _named(drugs, "opioid")
-    return f"{treatment.capitalize()} with another opioid: {others}" if treatment and others else ""
+    treatment, others = _named(drugs, "treatment"), _named(drugs, "opioid")
+    return f"{treatment} with another opioid ({others})" if treatment and others else ""
 
 
 def _opioid_with_gabapentinoid(drugs: Collection[_Drug]) -> str:
     opioids, others = _named(drugs, "opioid", "treatment"), _named(drugs, "gabapentinoid")
-    return f"An opioid with a gabapentinoid: {opioids} with {others}" if opioids and others else ""
+    return f"an opioid with a gabapentinoid ({opioids} with {others})" if opioids and others else ""
 
 
 def _named(drugs: Collection[_Drug], *sorts: str) -> str:
@@ -129,4 +133,4 @@ def _named(drugs: Collection[_Drug], *sorts: str) -> str:
 
 
 def _when(day: date, span: Span) -> str:
-    return "today" if span.is_today and day == span.last_on else f"last on {day:%B %-d, %Y}"
+    return "Today" if span.is_today and day == span.last_on else f"Last on {day:%B %-d, %Y}"

@@ -107,6 +107,8 @@ def _marks(one: Dispensed) -> tuple[str, ...]:
         marks.append("days_supply_doubted")
     if one.supply.same_as:
         marks.append("possible_duplicate")
+    if one.supply.is_repeat:
+        marks.append("repeat")
     if one.supply.is_clinic_methadone:
         marks.append("treatment_program")
     return tuple(marks)

@@ -127,7 +127,8 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
             amounts = _amounts(request, supplies, assessed, today, is_whole=not missing)
             shown["summary"] = report.summary.model_copy(update=amounts)
             stated = facts.facts_of(found, report.fills, span)
-            stated += facts.about_dose([*levels_of("daily_mme", supplies, limits)], span, limits.alert_daily_mme)
+            levels = [*levels_of("daily_mme", supplies, limits)]
+            stated += facts.about_dose(levels, span, limits.alert_daily_mme, is_complete=assessed[-1].is_complete)
             if request.audience == "treating":
                 stated += await facts.about_animals(tx, _owner(request, found), span)
             shown["facts"] = tuple(stated)

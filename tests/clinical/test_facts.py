@@ -13,20 +13,30 @@ def stated(report):
 @pytest.mark.parametrize(
     ("first", "second", "code", "text"),
     [
-        ("ALPRAZOLAM_HALF", "ZOLPIDEM_10", "several_sedatives", "2 sedatives at once: alprazolam and zolpidem"),
-        ("SUBOXONE_8", "OXYCODONE_5", "treatment_with_opioid", "with another opioid: oxycodone"),
-        ("OXYCODONE_5", "GABAPENTIN_300", "opioid_with_gabapentinoid", "oxycodone with gabapentin"),
-        ("TRAMADOL_50", "LYRICA_75", "opioid_with_gabapentinoid", "tramadol with pregabalin"),
+        ("ALPRAZOLAM_HALF", "ZOLPIDEM_10", "several_sedatives", "2 sedatives at once (alprazolam and zolpidem)"),
+        ("SUBOXONE_8", "OXYCODONE_5", "treatment_with_opioid", "buprenorphine with another opioid (oxycodone)"),
+        (
+            "OXYCODONE_5",
+            "GABAPENTIN_300",
+            "opioid_with_gabapentinoid",
+            "an opioid with a gabapentinoid (oxycodone with gabapentin)",
+        ),
+        (
+            "TRAMADOL_50",
+            "LYRICA_75",
+            "opioid_with_gabapentinoid",
+            "an opioid with a gabapentinoid (tramadol with pregabalin)",
+        ),
     ],
 )
-@pytest.mark.parametrize(("filled", "when"), [(-5, "today"), (-40, f"last on {day(-11):%B %-d, %Y}")])
+@pytest.mark.parametrize(("filled", "when"), [(-5, "Today"), (-40, f"Last on {day(-11):%B %-d, %Y}")])
 async def test_drugs_that_are_used_together(clinic, first, second, code, text, filled, when):
     await clinic.fill(getattr(products, first), 30, 30, filled)
     await clinic.fill(getattr(products, second), 30, 30, filled + 2, prescriber=1)
     report = await clinic.report()
     ((fact,), cautions) = report.facts, report.cautions
     assert (fact.code, fact.fills, cautions) == (code, (1, 2), ())
-    assert fact.text.endswith(f"{text}, {when}.")
+    assert fact.text == f"{when}: {text}."
     assert await clinic.alerts() == set()
 
 
@@ -46,7 +56,7 @@ async def test_ordinary_treatment_has_no_fact(clinic, first, second, days_later)
     assert stated(await clinic.report()) == {}
 
 
-@pytest.mark.parametrize(("tablets", "text"), [(49, None), (50, "50 MME a day, today."), (90, None)])
+@pytest.mark.parametrize(("tablets", "text"), [(49, None), (50, "Today: 50 MME a day."), (90, None)])
 async def test_fifty_mme_is_stated_below_the_threshold(clinic, tablets, text):
     await clinic.fill(products.MORPHINE_30, tablets, 30, -5)  # 30 mg for 30 days: one MME a day for each tablet
     found = stated(await clinic.report()).get("fifty_mme")
