@@ -412,6 +412,6 @@ class HistoryAnswer(Shown):
     next: int | None = None
     """The value of ``before`` for the next page of requests. The last page has none."""
     proposals: tuple[Proposal, ...] | None = None
-    """A page of proposals to merge patients, newest first."""
+    """A page of proposals to merge patients."""
     card: Literal["valid", "not valid"] | None = None
     """The answer to ``card.checked``."""

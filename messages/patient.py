@@ -146,7 +146,7 @@ class PatientMixReported(Message):
 
 
 class PatientProposalsListed(Message):
-    """An administrator lists proposals to merge patients or to tell persons apart, newest first (rule 117).
+    """An administrator lists proposals to merge patients or to tell persons apart (rule 117).
 
     The answer is encrypted, and shows both persons side by side. ``before`` is the last number of the page before.
     """

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import date
 from heapq import heappop, heappush
 from math import inf
@@ -42,10 +42,22 @@ def with_refills(supplies: Iterable[Supply], *, counts_repeats: bool = False) ->
         return received
     if not counts_repeats:
         received = with_repeats_marked(received)
-    placed = _Chains([supply for supply in received if not supply.is_repeat]).place()
+    placed = _Chains([*_paced(supply for supply in received if not supply.is_repeat)]).place()
     if repeats := [supply for supply in received if supply.is_repeat]:
         return sorted([*placed, *on_uncovered_days(repeats, placed)], key=_order)
     return placed
+
+
+def _paced(supplies: Iterable[Supply]) -> Iterator[Supply]:
+    """Yield the supplies. If doubted ones of a medicine keep coming, their distance shows the dose that the stated days hide."""
+    last_doubted_on: dict[_Key, date] = {}
+    for supply in supplies:
+        if not supply.is_doubted:
+            yield supply
+            continue
+        distance = (supply.received_on - last_doubted_on.get(supply.same_medicine, date.min)).days
+        last_doubted_on[supply.same_medicine] = supply.received_on
+        yield replace(supply, paced_days=min(max(distance, supply.days), supply.days_supply))
 
 
 def _order(supply: Supply) -> tuple[object, ...]:

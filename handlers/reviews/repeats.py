@@ -14,7 +14,8 @@ from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.treatments import DAY
 
 _REUSES_MIN: Final = 3
-"""A number that comes back so often, each time when a refill is due, is reused. A mistake does not keep such a rhythm."""
+"""A number that comes back so often, after a week or when a refill is due, is reused. A mistake does not keep such a rhythm."""
+_REUSE_DAYS_MIN: Final = 7
 _DUE_SHARE: Final = 0.75
 """A refill is due after this part of a supply."""
 
@@ -51,7 +52,7 @@ def _fills_in(alike: Sequence[Supply]) -> Sequence[Sequence[Supply]]:
     fills = [[alike[0]]]
     for record in alike[1:]:
         first = fills[-1][0]
-        if (record.received_on - first.received_on).days >= max(first.days * _DUE_SHARE, 1):
+        if (record.received_on - first.received_on).days >= max(min(first.days * _DUE_SHARE, _REUSE_DAYS_MIN), 1):
             fills.append([])
         fills[-1].append(record)
     return fills if len(fills) >= _REUSES_MIN else [alike]

@@ -61,6 +61,7 @@ class Supply:
         is_from_program: Whether an opioid treatment program dispensed it against addiction (rule 43).
         same_as: Another record that may be the same fill.
         is_repeat: Whether that other record counts for both. This one then counts only on its ``own_days``, if it has any.
+        paced_days: For a doubted supply, the days for which the doubted one before it has lasted.
     """
 
     key: RecordKey
@@ -81,6 +82,7 @@ class Supply:
     same_as: RecordKey | None = None
     is_repeat: bool = False
     own_days: tuple[date, date] | None = None
+    paced_days: int = 0
     days: int = field(init=False)
     """The days' supply, as far as it is believed."""
     ends_on: date = field(init=False)
@@ -100,6 +102,7 @@ class Supply:
         return Supply(
             self.key, self.prescriber, self.filled_on, starts_on, self.days_supply, self.drugs, self.product, self.kind,
             self.sold_on, self.dose, self.is_unknown, days_early, days_cut, days_saved, self.is_from_program, self.same_as,
+            paced_days=self.paced_days,
         )  # fmt: skip
 
     def as_dispensed(self) -> Supply:
@@ -215,7 +218,8 @@ def _is_methadone(drugs: Sequence[Drug]) -> bool:
 def daily_mme(supply: Supply) -> Decimal | None:
     """Return the morphine milligram equivalents of one day; None if they are unknown, or if it is no opioid."""
     if supply.dose is not None:
-        return supply.dose.mme
+        mme = supply.dose.mme
+        return mme * supply.days_supply / supply.paced_days if mme and supply.paced_days else mme
     return _dose(supply.drugs[0], supply.key[4], "", supply.days_supply).mme if supply.drugs else None
 
 

@@ -60,6 +60,13 @@ async def test_300_days_typed_for_30_are_doubted(clinic):
     assert not report.summary.mme_is_complete
 
 
+async def test_long_supplies_that_come_every_month_hide_no_dose(clinic):
+    for on in (-65, -35, -5):
+        await clinic.fill(p.OXYCODONE_15, 180, 180, on)
+    assert assessed(await clinic.report(), MME) == ("reached", 180 * 15 * 1.5 / 30)
+    assert await clinic.alerts() == {"daily_mme"}
+
+
 async def test_a_clinics_methadone_has_no_mme_but_overlaps(clinic):
     await clinic.fill(p.METHADONE_10_IN_1, 140, 14, -3, dosage_units=ML, dispenser=PROGRAM, treatment_type="02")
     await clinic.fill(p.ALPRAZOLAM_HALF, 120, 30, -1, prescriber=1)

@@ -139,7 +139,7 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
     if fill.filled_on < report.period.from_on:
         yield "filled before the period"
     # "Exempt" is about the clinic's duty to report. Beside its methadone it would read as a word on the drug.
-    said = ("possible_duplicate", *(("treatment_program", "exempt") if is_treatment(fill) else ()))
+    said = ("possible_duplicate", "repeat", *(("treatment_program", "exempt") if is_treatment(fill) else ()))
     yield from (_MARKS.get(mark, mark) for mark in fill.marks if mark not in said)
     if fill.partial_fill:
         yield "partial fill"

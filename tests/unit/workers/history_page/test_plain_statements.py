@@ -20,6 +20,7 @@ from workers.history_page.view import view
 
 STRIPS = {"drug": "Test strips", "is_device": True}
 TWICE = OXYCODONE | {"marks": ("possible_duplicate",), "prescription_number": "7"}
+REPEAT = TWICE | {"marks": ("possible_duplicate", "repeat")}
 COMPARED = {"agrees": ("last name", "birth date"), "differs": ("first name",)}
 
 
@@ -105,14 +106,14 @@ def test_a_lower_strength_that_waits_is_named():
 
 
 def test_a_pair_that_may_be_one_fill_counts_once_at_the_higher_dose():
-    made = report(fill(1, 5, **TWICE, same_as=2), fill(2, 5, **TWICE | {"mme_per_day": 60}, quantity="120", same_as=1))
+    made = report(fill(1, 5, **REPEAT, same_as=2), fill(2, 5, **TWICE | {"mme_per_day": 60}, quantity="120", same_as=1))
     assert "Oxycodone 10 mg, 60 MME a day, until" in report_summary(made)
     assert "Fill 1 of December 2, may be reported twice (see fill 2)" in report_summary(made)
     assert view(made).peak.mme == 60
 
 
 def test_a_repeat_does_not_add_to_the_next_fill():
-    made = report(fill(1, 1, **OXYCODONE), fill(2, 28, **TWICE, same_as=3), fill(3, 31, **TWICE, same_as=2))
+    made = report(fill(1, 1, **OXYCODONE), fill(2, 28, **REPEAT, same_as=3), fill(3, 31, **TWICE, same_as=2))
     assert (view(made).peak.mme, [drug.mme for drug in view(made).active]) == (45, [45])
 
 
