@@ -19,7 +19,7 @@ from workers.broker.connection import as_broker_away
 _EXCHANGE = "amq.direct"  # Every virtual host has it, and no publisher's permissions reach it.
 _KEY = "pmp.wake"
 _BETWEEN_CALLS_SECONDS = 0.02  # Nobody feels this, and a stream of messages does not pay for a call with each.
-_RETRY_SECONDS = 1.0
+_PUBLISH_SECONDS, _RETRY_SECONDS = 5.0, 1.0
 
 
 async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
@@ -31,7 +31,7 @@ async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
             try:
                 channel = await (await line.open()).get_underlay_channel()
                 with as_broker_away():
-                    await channel.basic_publish(b"", exchange=_EXCHANGE, routing_key=_KEY, wait=False)
+                    await channel.basic_publish(b"", exchange=_EXCHANGE, routing_key=_KEY, timeout=_PUBLISH_SECONDS)
                 await asyncio.sleep(_BETWEEN_CALLS_SECONDS)
             except (BrokerAway, Misconfigured, AMQPError, OSError, RuntimeError):  # the relays report an outage
                 await line.close()
