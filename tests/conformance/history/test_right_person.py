@@ -95,7 +95,7 @@ async def test_an_identity_number_places_a_record_without_a_middle_name(office):
 
 
 @pytest.mark.parametrize("shared", [LICENSE, {"phone": "8605550146"}])
-async def test_rule_85_a_record_under_other_names_is_found_from_the_own_records_and_added(office, shared):
+async def test_rule_85_a_record_under_another_name_is_found_from_the_own_records_and_added(office, shared):
     await office.fills(*MARIA, patient=shared)
     await office.fills("Maria", "Woodruff", MARIA[2], 2, patient=shared | STAMFORD)
     await office.fills("Kim", "Stranger", MARIA[2], patient={"address": "9 SAMPLE RD"})
