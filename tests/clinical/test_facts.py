@@ -5,6 +5,8 @@ import pytest
 from tests.clinical import products
 from tests.clinical.clinic import day
 
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+
 
 def stated(report):
     return {fact.code: fact.text for fact in report.facts}

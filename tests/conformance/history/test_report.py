@@ -106,7 +106,7 @@ async def test_rule_90_a_fill_stored_a_second_ago_is_in_the_report(store: Store)
 
 async def test_rule_90_a_report_says_that_a_received_file_is_not_in_it(store):
     await bring_month(store)
-    stored = Arrival(Envelope("f-1", "dispensation.file_submitted", "chain", b"TH*"), NOW - timedelta(minutes=3))
+    stored = Arrival(Envelope("f-1", "dispensation.file_submitted", "chain", b"TH*"), NOW - timedelta(minutes=31))
     await store.write(lambda tx: backlog.put_all(tx, "pmp.files", [stored]))
     found = await report(store)
     assert (len(found.fills), found.complete_to) == (2, stored.received_at)
