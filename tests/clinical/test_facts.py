@@ -5,7 +5,7 @@ import pytest
 from tests.clinical import products
 from tests.clinical.clinic import day
 
-pytestmark = pytest.mark.asyncio(loop_scope="session")
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
 def stated(report):
