@@ -22,6 +22,7 @@ from messages.events import events
 from store.statements import migrations
 from tests.helpers.servers import fresh_database
 from tests.releases.frozen import RELEASES, document, lines
+from tests.releases.signatures import signature_lines
 from tests.releases.stores.copies import STORES
 from tests.releases.surface import ROOT, public_surface
 from tests.releases.test_released_answers import answer_keys, answered, bench, threads
@@ -99,7 +100,9 @@ def _is_new_release():
 
 def test_freeze_names_and_schemas():
     keep_lines("names.txt", public_surface())
-    keep_lines("imports.txt", set(new_imports()))
+    imports = set(new_imports())
+    keep_lines("imports.txt", imports)
+    keep_lines("signatures.txt", set(signature_lines(imports | lines("imports.txt"))))
     keep_lines("migrations.txt", {f"{of} {name} {digest_of(sql)}" for of in ENGINES for name, sql in migrations(of)})
     keep("schemas.json", changed_schemas("schemas.json", openapi()["components"]["schemas"]))
     messages = asyncapi()["components"]["messages"]

@@ -13,8 +13,9 @@ RELEASES = sorted(Path(__file__).parent.glob("[0-9]*.*.*"), key=lambda one: [*ma
 
 
 def lines(name):
-    """Return the lines of a file in all releases."""
-    return {line for release in RELEASES for line in (release / name).read_text("utf-8").splitlines()}
+    """Return the lines of a file in all releases. Only ``signatures.txt`` is missing from those before 0.5.0."""
+    releases = RELEASES[4:] if name == "signatures.txt" else RELEASES
+    return {line for release in releases for line in (release / name).read_text("utf-8").splitlines()}
 
 
 def document(release, name):
