@@ -65,8 +65,16 @@ def _stored(value: Any) -> Value:
     return value.isoformat() if isinstance(value, date) else value
 
 
-def read(kind: type[T], row: Row, /, **more: object) -> T:
-    """Return an object of this dataclass. Fields that are not in ``more`` are columns of the row."""
+def read(kind: type[T] | None = None, row: Row | None = None, /, **more: Any) -> T:
+    """Return an object of the dataclass ``kind``. Fields that are not in ``more`` are columns of the row.
+
+    ``kind`` and ``row`` may also be passed by keyword. They are declared as positional so that ``more`` can set a
+    field with one of these names.
+    """
+    if kind is None:
+        kind = more.pop("kind")
+    if row is None:
+        row = more.pop("row")
     found = {name: reader(row[name]) for name, reader in _fields_of(kind) if name not in more}  # type: ignore[arg-type]
     return kind(**found, **more)
 

@@ -23,3 +23,18 @@ def test_columns_get_the_types_of_their_fields():
     fill = read(Fill, row)
     assert fill == Fill(dt.date(2026, 6, 15), dt.date(2026, 6, 16), MOMENT, False)
     assert fill.is_late is False
+
+
+@dataclass
+class Credential:
+    kind: str
+    number: str
+
+
+def test_read_takes_the_class_and_the_row_by_keyword():
+    assert read(kind=Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
+    assert read(Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
+
+
+def test_read_can_set_a_field_that_is_named_kind():
+    assert read(Credential, {"number": "1"}, kind="csp") == Credential("csp", "1")
