@@ -6,7 +6,7 @@ import asyncio
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime, time
+from datetime import datetime, time, timedelta
 from typing import Final
 
 import structlog
@@ -49,10 +49,18 @@ class NightlyProof:
 
     async def _is_due(self, tx: Transaction) -> bool:
         now = self.clock()
-        begins_at = datetime.combine(self.policy.local_date(now), _AT, tzinfo=self.policy.zone)
         last = await proofs.last(tx, now)
-        return last is not None and last.ended_at < begins_at <= now
+        return last is not None and last.ended_at < self._latest_scheduled_time(now)
+
+    def _latest_scheduled_time(self, now: datetime) -> datetime:
+        """Return the most recent 2:00 AM in the program's time zone. Shortly after midnight, that was yesterday."""
+        today = self.policy.local_date(now)
+        scheduled_today = datetime.combine(today, _AT, tzinfo=self.policy.zone)
+        if scheduled_today <= now:
+            return scheduled_today
+        return datetime.combine(today - timedelta(days=1), _AT, tzinfo=self.policy.zone)
 
     async def _claim(self, tx: Transaction) -> bool:
         now = self.clock()
-        return await sweep_runs.claim(tx, "proof", self.policy.local_date(now), by=self.machine, now=now)
+        scheduled_on = self._latest_scheduled_time(now).date()
+        return await sweep_runs.claim(tx, "proof", scheduled_on, by=self.machine, now=now)

@@ -7,6 +7,8 @@ import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import pytest
+
 from handlers.program.policy import Policy
 from store.messaging import inbox
 from store.operations import proofs
@@ -42,6 +44,16 @@ async def test_one_machine_proves_the_store_each_night(tmp_path: Path) -> None:
         await store.write(lambda tx: proofs.record(tx, Proof(now, 0)))
         assert await proved(TONIGHT + timedelta(hours=25)) == 1
         assert await proved(TONIGHT + timedelta(hours=48)) == 2
+
+
+@pytest.mark.parametrize("minutes_after_midnight", [-5, 5, 119, 121])
+async def test_an_overdue_check_runs_at_any_hour(tmp_path, minutes_after_midnight):
+    now = TONIGHT - timedelta(hours=2) + timedelta(minutes=minutes_after_midnight)
+    runs = tmp_path / "runs"
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        await store.write(lambda tx: inbox.claim_all(tx, [received_message()], TONIGHT - timedelta(days=3)))
+        await NightlyProof(store, Policy(), lambda: now, "app1", asyncio.Event(), ("touch", str(runs))).run_once()
+    assert runs.exists()
 
 
 async def test_a_stopping_process_ends_its_proof(tmp_path: Path) -> None:
