@@ -35,8 +35,9 @@ Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
 NOTICES: Final = (
     "The program does not warrant these data. Pharmacies report them, and entries can be wrong, late or missing. "
     "Ask the pharmacy about an entry.",
-    "You may discuss this report with the patient. Do not hand it over, and do not put it where others can read it. "
-    "Patients get their own copy from the program.",
+    "You may store this report in the patient's health record. Share it only with those who treat the patient or "
+    "coordinate the patient's care. You may discuss it with the patient, but not with the patient's agent or employer. "
+    "Do not give the report to the patient, who can request a copy from the program.",
 )
 """Rules 91 and 103. Every report carries these texts."""
 _PATIENT_NOTICES: Final = (

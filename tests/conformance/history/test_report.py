@@ -154,7 +154,11 @@ async def test_a_patient_without_fills_has_a_report(store: Store) -> None:
     found = await report(store)
     assert (found.fills, found.patient, len(found.notices)) == ((), None, 2)
     assert "does not warrant" in found.notices[0]
-    assert "Do not hand it over" in found.notices[1]
+    confidentiality_notice = found.notices[1]
+    assert "may store this report in the patient's health record" in confidentiality_notice
+    assert "only with those who treat the patient or coordinate" in confidentiality_notice
+    assert "not with the patient's agent or employer" in confidentiality_notice
+    assert "Do not give the report to the patient" in confidentiality_notice
 
 
 async def test_more_fills_than_a_report_holds_are_refused(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
