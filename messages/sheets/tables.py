@@ -21,7 +21,9 @@ from messages.values.typed import plain_number
 _EMAIL: Final[TypeAdapter[str]] = TypeAdapter(Email)
 _DEA: Final[TypeAdapter[str]] = TypeAdapter(PrescriberDea)
 _BETWEEN_ADDRESSES: Final = re.compile(r"[;,/|<>\s]+")
-_BETWEEN_DEA_NUMBERS: Final = re.compile(r"[;,/|]|\s(?=[A-Z][A-Z9][ -]?[0-9]{6})", re.IGNORECASE)
+_BETWEEN_DEA_NUMBERS: Final = re.compile(
+    r"[;,/|]|\s(?=[A-Z][A-Z9][ -]?[0-9]{6}|[A-Z][0-8][ -]?[0-9]{7})", re.IGNORECASE
+)
 """A space may also stand inside a number or before its suffix, so it separates only where another number begins."""
 
 
@@ -80,13 +82,7 @@ def _dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
             yield FieldFault("dea_number", "understood", "has more than valid DEA numbers. Only these were taken")
 
 
-DISPENSERS: Final = Sheet(
-    "dispensers",
-    ImportDispensers,
-    {"ncpdp": ncpdp, "npi": identifier},
-    expected=("contact_email",),
-    split=_first_address,
-)
+DISPENSERS: Final = Sheet("dispensers", ImportDispensers, {"ncpdp": ncpdp, "npi": identifier}, split=_first_address)
 LICENSES: Final = Sheet(
     "licenses",
     ImportLicenses,

@@ -24,12 +24,12 @@ def is_digits(text: str) -> bool:
 def dea_is_valid(text: str) -> bool:
     """Return whether a DEA number has the right format and check digit.
 
-    It has two letters and seven digits. The second letter may be ``9`` for a business. The seventh digit is the check digit. It
-    is the last digit of (1st + 3rd + 5th) + 2 x (2nd + 4th + 6th).
+    It has two letters and seven digits. A business may have a digit, usually ``9``, in place of the second letter. The last
+    of the seven digits is the check digit. It is the last digit of (1st + 3rd + 5th) + 2 x (2nd + 4th + 6th).
     """
     if len(text) != DEA_LENGTH or not is_digits(text[2:]):
         return False
-    if not (text.isascii() and text[0].isalpha() and (text[1].isalpha() or text[1] == "9")):
+    if not (text.isascii() and text[0].isalpha() and text[1].isalnum()):
         return False
     return _weighted_check(text[2:])
 

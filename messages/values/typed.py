@@ -19,7 +19,7 @@ _PHONE_DIGITS_MIN: Final = 7
 
 _SEPARATORS: Final = re.compile(r"[\W_]+")
 _DASHES: Final = str.maketrans("\u2010\u2011\u2012\u2013\u2014\u2212\u00a0", "------ ")  # word processors put them in
-_WITH_SUFFIX: Final = re.compile(r"([A-Z][A-Z9][ -]?[0-9]{7})[ -]+([A-Z0-9]+)")
+_WITH_SUFFIX: Final = re.compile(r"([A-Z][A-Z0-9][ -]?[0-9]{7})[ -]+([A-Z0-9]+)")
 _PHONE: Final = re.compile(PHONE_PATTERN)
 _EXTENSION: Final = re.compile(r"(?:extension|ext|x|#)[.:]? {0,3}([0-9]+)\Z", re.IGNORECASE)
 _ZIP: Final = re.compile(r"([0-9]{5})(?:[ -]{0,3}([0-9]{4})|-)?")

@@ -16,7 +16,7 @@ from messages.values.identifiers import (
 )
 
 
-@pytest.mark.parametrize("text", ["AS1234563", "BX1234563", "F91234563", "as1234563"])
+@pytest.mark.parametrize("text", ["AS1234563", "BX1234563", "F91234563", "F31234563", "A11234563", "as1234563"])
 def test_a_dea_number_with_its_check_digit_is_valid(text: str) -> None:
     """(1 + 3 + 5) + 2 x (2 + 4 + 6) = 33, so the check digit is 3."""
     assert dea_is_valid(text)
@@ -29,7 +29,7 @@ def test_a_dea_number_with_its_check_digit_is_valid(text: str) -> None:
         "AS1234560",
         "ZZ1234567",
         "1S1234563",
-        "A11234563",
+        "A11234564",
         "AS123456",
         "AS12345633",
         "AS12345\uff163",
