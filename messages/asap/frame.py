@@ -159,21 +159,20 @@ def _type(code: str) -> Iterator[Finding]:
 
 
 def _time_made(header: Header, rules: CheckRules) -> Iterator[Finding]:
-    created_on, created_time = header.created_on, header.created_time
-    # In an unknown version, a time in UTC is no separate fault.
-    is_utc = header.version not in VERSIONS[:-1] and created_time.endswith("Z")
-    latest_on = rules.today + (_ONE_DAY if is_utc else timedelta())  # UTC is a day ahead in the evening
-    if not iso_date(created_on):
-        yield Finding("F12", "TH05", described(created_on), "a real date, CCYYMMDD")
-    elif iso_date(created_on) > latest_on.isoformat():
+    created_on = iso_date(header.created_on)
+    # In the evening, a header in UTC has tomorrow's date, whether or not its time ends with Z.
+    tomorrow = rules.today + _ONE_DAY
+    if not created_on:
+        yield Finding("F12", "TH05", described(header.created_on), "a real date, CCYYMMDD")
+    elif created_on > tomorrow.isoformat():
         yield Finding("F12", "TH05", "a date after today", "today or earlier")
     elif rules.now is not None:
-        made_at = header.made_at(rules.now.tzinfo or UTC)
+        made_at = header.made_at(rules.now.tzinfo or UTC, rules.now)
         if made_at is not None and made_at > rules.now + timedelta(minutes=rules.clock_minutes_ahead):
-            zone = "UTC" if is_utc else f"the program's local time ({rules.now:%Z})"
+            zone = "UTC" if header.created_time.endswith("Z") else f"the program's local time ({rules.now:%Z})"
             yield Finding("F12.clock", "TH06", expected=zone)
-    if not is_time(created_time) or (created_time.endswith("Z") and not is_utc):
-        yield Finding("F12", "TH06", described(created_time), "a time, HHMMSS or HHMM")
+    if not is_time(header.created_time):
+        yield Finding("F12", "TH06", described(header.created_time), "a time, HHMMSS or HHMM")
 
 
 def _file_type(code: str) -> Iterator[Finding]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, tzinfo
+from datetime import MAXYEAR, UTC, date, datetime, timedelta, tzinfo
 from decimal import Decimal
 from hashlib import blake2b
 from typing import Literal, NamedTuple, TypeVar
@@ -20,6 +20,8 @@ _TIME = re.compile(r"(?:[01][0-9]|2[0-3])[0-5][0-9](?:[0-5][0-9])?")
 MEMO_MAX = 20_000  # more distinct birth dates than living people have, about 2 MB
 NUMBER_MAX = 200
 """The greatest length of an identifier. A column in an index of PostgreSQL has at most 2704 bytes."""
+_CLOCK_TOLERANCE = timedelta(minutes=10)
+"""A sender's clock may be this far ahead of ours, so a file can arrive just before the time in its header."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,8 +35,35 @@ class Header:
     voids: bool
     is_test: bool
 
-    def made_at(self, zone: tzinfo) -> datetime | None:
-        """Return when the transaction was made (TH05, TH06), in this zone or in UTC. Return None if it cannot be read."""
+    def made_at(self, zone: tzinfo, received_at: datetime | None = None) -> datetime | None:
+        """Return when the transaction was made (TH05, TH06), or None if that cannot be read.
+
+        If the header can mean two times, ``received_at`` selects the later one, unless the file arrived before that time.
+        Without ``received_at``, the date and the time are read in the same zone.
+        """
+        times = self.possible_times(zone)
+        if not times:
+            return None
+        if received_at is None:
+            return times[0]
+        past_times = [time for time in times if time <= received_at + _CLOCK_TOLERANCE]
+        return max(past_times, default=min(times))
+
+    def possible_times(self, zone: tzinfo) -> list[datetime]:
+        """Return the times that TH05 and TH06 can mean, beginning with the literal one.
+
+        TH06 is in ``zone``, or in UTC if it ends with Z. Some systems, such as the VA's VistA, combine a time in UTC with the
+        local date. While the local date differs from the date in UTC, such a header therefore has a second meaning.
+        """
+        literal = self._literal_time(zone)
+        if literal is None:
+            return []
+        if not self.created_time.endswith("Z") or literal.year == MAXYEAR:  # The last day has no day after it.
+            return [literal]
+        days_behind = literal.date() - literal.astimezone(zone).date()
+        return [literal, literal + days_behind] if days_behind else [literal]
+
+    def _literal_time(self, zone: tzinfo) -> datetime | None:
         time = self.created_time.removesuffix("Z").ljust(6, "0")
         if not (iso_date(self.created_on) and is_digits(time)):
             return None

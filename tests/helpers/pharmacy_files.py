@@ -59,6 +59,13 @@ def file(
     return write_transaction(version, transaction, created_at, [(PHARMACY | pharmacy, dispensings)])
 
 
+def file_with_header(transaction: str, date_and_time: str, *dispensings: Dispensing, version: str = "5.0") -> bytes:
+    """Return a transaction whose TH05 and TH06 are written as given, like ``20260615*010000Z``."""
+    fields = file(transaction, *dispensings, version=version).split(b"*")
+    fields[5:7] = [date_and_time.encode()]
+    return b"*".join(fields)
+
+
 def as_test(body: bytes) -> bytes:
     """Return the same transaction as a test file (TH07)."""
     head, mark, rest = body.partition(b"*P*")
