@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import date, datetime
 from functools import cache
 from typing import NamedTuple
@@ -12,6 +12,7 @@ from typing import NamedTuple
 from store.contract import Conflict, Row, Transaction, Value, as_text
 from store.dispensing import dispensation_history
 from store.dispensing.dispensation_history import Placed, RecordState, Status, Version
+from store.dispensing.equivalent_keys import find_equivalent
 from store.dispensing.extracts import is_imported
 from store.dispensing.order import Order, Said
 
@@ -159,10 +160,19 @@ async def _store_known(tx: Transaction, contents: Sequence[Content], *, now: dat
     return stored
 
 
-async def store_imported(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> int:
+async def store_imported(
+    tx: Transaction,
+    contents: Sequence[Content],
+    *,
+    now: datetime,
+    seq: int,
+    may_replace: Callable[[int, Said], Awaitable[bool]] | None = None,
+) -> int:
     """Store the rows of an extract in their order, also voided ones. Return how many of them changed the store.
 
     A row changes nothing if a pharmacy has sent a version of its record, or if a later extract has it (rule 49).
+    ``may_replace`` decides whether a row replaces an active imported fill that has other content. It receives the index of
+    the row, and the last message that contained the fill.
     """
     stored = await tx.insert_all("dispensations.insert", [(*content, seq) for content in contents])
     if stored == len(contents):
@@ -170,7 +180,7 @@ async def store_imported(tx: Transaction, contents: Sequence[Content], *, now: d
     records = await _find(tx, contents, seq)
     inserted = {identity for identity, known in records.items() if known.seq == seq}
     confirmed: dict[Identity, str] = {}
-    for content in contents:
+    for index, content in enumerate(contents):
         identity, is_active = content[:6], content.state == "active"
         known = records[identity]
         if identity in inserted:
@@ -181,6 +191,9 @@ async def store_imported(tx: Transaction, contents: Sequence[Content], *, now: d
                 continue
             if is_same and is_active:  # so that an extract between the two changes nothing
                 confirmed[identity] = content.said_at
+                records[identity] = replace(known, last_said=Said(content.said_at, seq))
+                continue
+            if is_active and known.is_active and may_replace and not await may_replace(index, known.last_said):
                 continue
             confirmed.pop(identity, None)
             if is_active:
@@ -239,7 +252,7 @@ async def revise(
 
     If there is none, the revision is stored as a new record. Without ``stores_unknown`` it is neither stored nor counted.
     """
-    known = await _find_one(tx, content, seq)
+    content, known = await _find_target(tx, content, seq)
     if not stores_unknown and (known is None or (known.is_before and not known.is_active)):
         return False
     if known is None:
@@ -270,7 +283,7 @@ async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, co
     The void of an unknown record is stored, too. The record may arrive later, and must then be void. Return whether a newer
     message keeps the record active.
     """
-    known = await _find_one(tx, content, seq)
+    content, known = await _find_target(tx, content, seq)
     if known is None:
         await _insert(tx, content._replace(state="voided"), seq)
         placed = Placed(was_active=False)
@@ -341,6 +354,20 @@ async def _store_current_version(tx: Transaction, identity: dict[str, Value], *,
 async def _void(tx: Transaction, identity: dict[str, Value], said_at: str, *, now: datetime, seq: int) -> None:
     await _store_current_version(tx, identity, now=now, seq=seq)
     await tx.run("dispensations.void", **identity, said_at=said_at, seq=seq)
+
+
+async def _find_target(tx: Transaction, change: Content, seq: int) -> tuple[Content, _Known | None]:
+    """Return a revision or void under the key of the record that it refers to, and that record if it is stored."""
+    record = await _find_one(tx, change, seq)
+    if record is not None and record.is_active:
+        return change, record
+    equivalent = await find_equivalent(
+        tx, identity_of(change), last_name=change.patient_last_name, born_on=change.patient_born_on
+    )
+    if equivalent is None:
+        return change, record
+    change = change._replace(dispenser=equivalent.dispenser, prescription_number=equivalent.prescription_number)
+    return change, await _find_one(tx, change, seq)
 
 
 async def _find_one(tx: Transaction, content: Content, seq: int) -> _Known | None:

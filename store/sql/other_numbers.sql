@@ -30,3 +30,29 @@ ON CONFLICT (dispenser, prescription_number, filled_on, fill_number, quantity, p
 UPDATE dispensations SET marks = 'moved'
 WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
   AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill
+
+-- name: equivalent sqlite
+-- Rule 49: The records of one fill under any registered number of its dispenser and any of these prescription numbers.
+SELECT d.dispenser, d.prescription_number, d.state, d.patient_last_name, d.patient_born_on
+FROM (
+    SELECT :dispenser AS number
+    UNION ALL
+    SELECT other.number FROM dispenser_numbers AS own CROSS JOIN dispenser_numbers AS other
+    WHERE own.number = :dispenser AND other.dispenser = own.dispenser AND other.number <> own.number
+) AS pharmacy CROSS JOIN json_each(:prescription_numbers) AS asked CROSS JOIN dispensations AS d
+WHERE d.dispenser = pharmacy.number AND d.prescription_number = asked.value AND d.filled_on = :filled_on
+  AND d.fill_number = :fill_number AND d.quantity = :quantity AND d.partial_fill = :partial_fill AND d.marks <> 'moved'
+
+-- name: equivalent postgres
+SELECT d.dispenser, d.prescription_number, d.state, d.patient_last_name, d.patient_born_on
+FROM (
+    SELECT CAST(:dispenser AS TEXT) AS number
+    UNION ALL
+    SELECT other.number FROM dispenser_numbers AS own CROSS JOIN dispenser_numbers AS other
+    WHERE own.number = :dispenser AND other.dispenser = own.dispenser AND other.number <> own.number
+) AS pharmacy CROSS JOIN jsonb_array_elements_text(CAST(:prescription_numbers AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
+    SELECT dispenser, prescription_number, state, patient_last_name, patient_born_on FROM dispensations
+    WHERE dispenser = pharmacy.number AND prescription_number = asked.value AND filled_on = :filled_on
+      AND fill_number = :fill_number AND quantity = :quantity AND partial_fill = :partial_fill AND marks <> 'moved'
+    OFFSET 0
+) AS d
