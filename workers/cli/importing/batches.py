@@ -141,16 +141,17 @@ class SheetReader:
         Raises:
             Malformed: it cannot be read, lacks a required column, or has the day first without a ``date_format``.
         """
-        self.survey(file, lambda *_: ())
+        if ignored := self.survey(file, lambda *_: ()).ignored:
+            hint(f"{file}: These columns of the file are not imported: {', '.join(ignored)}. --columns can map them.")
 
     def survey(self, file: Path, read_rows: Callable[[Table, list[Row]], Iterable[ReadBatch]] | None = None) -> Survey:
-        """Do what ``check_header`` does, and read a sample. ``read_rows`` replaces this reader's way to read it."""
+        """Check a file like ``check_header``, and read a sample. The ignored columns are returned instead of printed.
+
+        ``read_rows`` replaces this reader's way to read the sample.
+        """
         with self._opened(file) as (stream, found):
             table = found.table
-            if unknown := [name for name in table.unknown if name not in OWN_COLUMNS]:
-                hint(
-                    f"{file}: These columns of the file are not imported: {', '.join(unknown)}. --columns can map them."
-                )
+            unknown = [name for name in table.unknown if name not in OWN_COLUMNS]
             if found.left_out:
                 hint(f"{file}: These parts are not imported: {'; '.join(found.left_out)}.")
             rows = sample_of(table if self.column_map.date_format else self._with_month_first(table))

@@ -26,6 +26,8 @@ _REMARKS: Final = frozenset(
     "R02.length R07.age R08.refills R09.hyphens R10.ingredients R12.year R15 R16 R24.pairs R26.human".split()
 )
 """These checks warn of a value that is nevertheless stored with its meaning."""
+_NO_INGREDIENTS: Final = "R10"
+"""This check names DSP07, which marks the fill as a compound. In a table, the column to repair is ``ingredients``."""
 _SEGMENTS: Final = ("PHA", "PAT", "DSP", "PRE", "AIR")
 _PLACES: Final = {column: (_SEGMENTS.index(field[:3]), int(field[3:])) for column, field in FIELDS.items()}
 
@@ -81,6 +83,8 @@ def _warnings(
             column, case = _column_of(fault.segment, fault.field), cast("_Case", fault).case
             if case == "R26.species" and not record.pat[20]:
                 column = "patient.animal_name"  # It alone has decided.
+            elif case == _NO_INGREDIENTS:
+                column = INGREDIENTS
             yield batch.origins[record.line], _warning(column, case, _verdict(column, case, record, pharmacies))
 
 
@@ -90,6 +94,8 @@ def _column_of(segment: str | None, field: str | None) -> str:
 
 
 def _verdict(column: str, case: str, record: Record, pharmacies: Sequence[Pharmacy]) -> str:
+    if case == _NO_INGREDIENTS:
+        return EMPTY
     if column in _PLACES:
         segment, place = _PLACES[column]
         if not (value := _segments_of(record, pharmacies)[segment][place]):

@@ -12,6 +12,7 @@ from handlers.patients.names import name_words
 from messages.asap.fields import ANIMAL, species_of
 from messages.asap.values import Record
 from messages.errors import FieldFault
+from messages.fill_columns import INGREDIENTS
 from messages.import_ import ImportedRows, RefusedRow
 from workers.cli.importing.batches import Origin, ReadBatch, Survey
 
@@ -82,7 +83,10 @@ class Summary:
 
 
 class Profile:
-    """The counts of some batches. ``lacking`` has, by column, the rows that are refused because it is empty."""
+    """The counts of some batches.
+
+    ``lacking`` has, by column, the rows that are refused because it is empty, and the compounds that have no ingredients.
+    """
 
     def __init__(self, *, is_sample: bool = False) -> None:
         self.rows = self.warned_rows = 0
@@ -124,6 +128,7 @@ class Profile:
         self.rows += rows
         self.warned_rows += len({origin.line for origin, _ in warnings})
         self._count_cells(batch, rows - len(unread), (*warnings, *conflicts))
+        self.lacking[INGREDIENTS] += sum(fault.field == INGREDIENTS and fault.code == EMPTY for _, fault in warnings)
         self._count_faults(batch, (*batch.faults, *conflicts), is_refused=True)
         self._count_faults(batch, warnings, is_refused=False)
         if self._fills is not None and batch.fills:
@@ -219,7 +224,8 @@ class _Fills:
     def add(self, batch: ReadBatch, result: ImportedRows | None) -> None:
         unknown_drugs = result.unknown_drugs if result else None
         stored_under = result.contained.stored_under if result and result.contained else {}
-        fills = [record for record in batch.fills if record.status != "void"]
+        refused_rows = {refusal.row for refusal in result.refused} if result else set()
+        fills = [record for record in batch.fills if record.status != "void" and record.line not in refused_rows]
         of_people = [fill for fill in fills if not is_for_animal(fill)]
         self._days.update([fill.filled_on for fill in fills])
         named = [batch.pharmacies[place] for place in {fill.pharmacy for fill in fills}]

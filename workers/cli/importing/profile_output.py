@@ -28,11 +28,7 @@ def print_profile(profile: Summary) -> None:
     )
     if empty := [names[column.column] for column in profile.columns if column.empty and column not in used]:
         say_folded(f"Empty in every row: {', '.join(empty)}")
-    for name, twin in profile.ignored.items():
-        advice = (
-            f' If it is our {twin}, which is missing, write `"{twin}" = "{name}"` under `[columns]`.' if twin else ""
-        )
-        say_folded(_printable(f"Ignored: {name}.{advice}"))
+    _print_ignored_columns(profile.ignored)
     has_several_files = len({fault.file for fault in profile.faults}) > 1
     for fault in profile.faults:
         rows = f"{'Refused' if fault.is_refused else 'Warning'}, {counted(fault.rows, 'row')}"
@@ -42,6 +38,16 @@ def print_profile(profile: Summary) -> None:
     if profile.fills and profile.fills.months:
         _print_fills(profile.fills)
     say()
+
+
+def _print_ignored_columns(ignored: Mapping[str, str | None]) -> None:
+    """List the ignored columns together. One that resembles a missing column of ours gets its own line, with advice."""
+    if unrelated := [name for name, twin in ignored.items() if twin is None]:
+        say_folded(_printable(f"Ignored: {', '.join(unrelated)}. --columns can map them."))
+    for name, twin in ignored.items():
+        if twin is not None:
+            advice = f'If it is our {twin}, which is missing, write `"{twin}" = "{name}"` under `[columns]`.'
+            say_folded(_printable(f"Ignored: {name}. {advice}"))
 
 
 def _print_fills(fills: FillSummary) -> None:

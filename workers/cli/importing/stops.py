@@ -11,7 +11,7 @@ from typing import Final, get_args
 from messages.asap.fields import ANIMAL, species_of
 from messages.asap.table import named
 from messages.asap.values import Record
-from messages.fill_columns import FIELDS
+from messages.fill_columns import FIELDS, INGREDIENTS
 from messages.sheets.cells import Calendar
 from messages.sheets.sheet import Column
 from workers.cli.app import WrongUse
@@ -58,10 +58,15 @@ def stops_of(file: Path, survey: Survey, sample: Profile, accepted: Collection[s
         raise WrongUse(f"--accept-column: {unknown[0]} is no column of {survey.sheet.name}.")
     if survey.has_refused_rows:  # These rows were chosen for their faults, from a file whose mapping was judged.
         return []
+    accepted_columns = {ours[name.casefold()] for name in accepted}
+    if (
+        "product_qualifier" in accepted_columns
+    ):  # Scripts written for release 0.5.0 accept missing ingredients this way.
+        accepted_columns.add(INGREDIENTS)
     return [
         Stop(str(file), column, f"{name_of(column)} {problem}", mapping if survey.column_map else ())
         for column, problem, mapping in (*_unusable_columns(survey, sample), *_guessed_animals(survey, sample))
-        if column not in {ours[name.casefold()] for name in accepted}
+        if column not in accepted_columns
     ]
 
 
@@ -110,6 +115,8 @@ def _guessed_animals(survey: Survey, sample: Profile) -> Iterator[tuple[str, str
 
 
 def _lines_for_cell(column: Column, cell: str, line: int) -> list[str]:
+    if not cell and column.name == INGREDIENTS:
+        return []  # Each compound has its own ingredients, so a default would be wrong.
     if not cell:
         return [f'[defaults]\n"{column.name}" = "OUR VALUE"']
     if column.has_dates:

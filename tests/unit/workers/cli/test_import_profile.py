@@ -407,3 +407,35 @@ async def test_a_fill_with_a_placeholder_as_its_name_is_stored_with_a_warning(si
 async def test_a_word_that_may_be_a_name_is_none_in_both_columns(site, word):
     _, told = await runs(site, [account("A", first_name=word, last_name=word)], "accounts", dry_run=True)
     assert faults(told) == {("first_name", True, 2, 1), ("last_name", True, 2, 1)}
+
+
+@pytest.mark.parametrize("dry_run", [True, False])
+async def test_a_table_of_dispensers_needs_no_column_for_the_email_address(site, dry_run):
+    pharmacy = {name: text for name, text in PHARMACY.items() if name != "contact_email"}
+    code, output = await runs(site, [pharmacy], "dispensers", dry_run=dry_run)
+    assert (code, output["stored"], stopped(output)) == (0, 1, set())
+
+
+async def test_a_dea_number_may_have_a_digit_in_second_place(site):
+    code, output = await runs(site, [PHARMACY | {"dea": "F31234563"}], "dispensers")
+    assert (code, faults(output)) == (0, set())
+    code, output = await runs(site, fills(2, {"dispenser.dea": "F31234563", "prescriber.dea": "B61234563"}))
+    assert (code, faults(output)) == (0, set())
+
+
+@pytest.mark.parametrize("ingredients_column", [{}, {"ingredients": ""}])
+async def test_compounds_without_ingredients_name_that_column(site, ingredients_column):
+    compound = {"product_qualifier": "06", "product_id": "99999123456"} | ingredients_column
+    code, output = await runs(site, fills(4, compound))
+    assert (code, stopped(output), faults(output)) == (1, {"ingredients"}, {("ingredients", False, 2, 4)})
+    assert output["stops"][0]["mapping"] == ['[columns]\n"ingredients" = "THEIR COLUMN"']
+    assert (cells(output)["product_qualifier"], cells(output)["ingredients"]) == ((4, 0, 0), (0, 4, 0))
+    for column in ("ingredients", "product_qualifier"):
+        code, _ = await runs(site, fills(4, compound), accept_column=(column,))
+        assert code == 0
+
+
+async def test_each_ignored_column_is_named_once(site):
+    _, output = await runs(site, fills(2, {"Clerk": "A", "Till": "4", "sold on date": ""}), json=False, dry_run=True)
+    assert "Ignored: Clerk, Till" in output
+    assert (output.count("Clerk"), output.count("Till")) == (1, 1)
