@@ -62,7 +62,11 @@ _GAP_MAX: Final = timedelta(days=31)
 """After a longer time without a fill, an extract is taken to leave those days out."""
 _LISTED_MAX: Final = 100_000
 """More numbers do not fit into the workers' limit for JSON."""
-_Seq = Annotated[int, Field(ge=0, lt=2**63)]
+BATCH_RANGES_MAX: Final = 200
+"""So many ranges add about one percent to the size of a full batch."""
+SEQ_MAX: Final = 2**63 - 1
+"""The highest number that the database can give a message."""
+_Seq = Annotated[int, Field(ge=0, lt=SEQ_MAX + 1)]
 
 
 class FillPeriod(Part):
@@ -387,6 +391,13 @@ class ImportReviews(TableBatch):
     rows: Annotated[tuple[ImportedReview, ...], Items(ROWS_MAX, least=1)]
 
 
+class BatchRange(Part):
+    """Name the batches whose message numbers (``seq`` in their answers) lie between two numbers, inclusive."""
+
+    first_seq: _Seq
+    last_seq: _Seq
+
+
 class ImportFills(TableBatch):
     """An import brings fills (rules 49, 130). What a pharmacy has sent here wins over them.
 
@@ -407,6 +418,9 @@ class ImportFills(TableBatch):
     extracted_at: Moment | None = None
     rows: Annotated[tuple[Annotated[str, StringConstraints(max_length=FILL_CHARS_MAX)], ...], Items(ROWS_MAX, least=1)]
     exemptions: Annotated[tuple[Exempt | None, ...], Items(ROWS_MAX)] = ()
+    earlier_batches: Annotated[tuple[BatchRange, ...], Items(BATCH_RANGES_MAX)] | None = None
+    """The earlier batches of an extract that has no ``extracted_at``. A new row is refused if one of them, or a batch with the
+    same time, has its record key for another drug or patient."""
 
     @model_validator(mode="after")
     def _fits_together(self) -> Self:
@@ -417,6 +431,23 @@ class ImportFills(TableBatch):
         return self
 
 
+class PharmacyMonth(Result):
+    """The active imported fills of one pharmacy in one month, compared with an extract."""
+
+    dispenser: str
+    """The pharmacy's first number in the register, or else the number under which the fills are stored."""
+    month: str
+    """The month filled, like 2026-01."""
+    missing: int
+    """How many fills only older extracts have contained."""
+    present: int
+    """How many fills this extract or a newer one contains."""
+    last_missing_on: date | None
+    """The date of the newest missing fill."""
+    last_present_on: date | None
+    """The date of the newest present fill."""
+
+
 class ComparedFills(Result):
     """How many active imported fills were last contained in an older extract, in this one, or in a newer one."""
 
@@ -425,6 +456,8 @@ class ComparedFills(Result):
     newer: int = 0
     withdrawn_later: int = 0
     """How many fills a newer extract has withdrawn or voided."""
+    pharmacy_months: tuple[PharmacyMonth, ...] = ()
+    """The same page by pharmacy and month, if ``by_pharmacy`` was set."""
     next_seq: int | None
     """The ``after_seq`` for the next page, or None after the last."""
 
@@ -448,6 +481,8 @@ class ImportComparison(Message):
     after_seq: _Seq = 0
     before_seq: _Seq | None = None
     """Leave out what this message and later ones have stored."""
+    by_pharmacy: bool = False
+    """Also count the fills of each pharmacy in each month."""
 
 
 class WithdrawnFills(Result):

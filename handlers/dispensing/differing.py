@@ -39,14 +39,15 @@ def _differing_field(new: Content, stored: StoredFill) -> str:
         "DSP10": new.days_supply != stored.days_supply,
         "PRE02": has_both_deas and new.prescriber_dea != stored.prescriber_dea,
         "PRE01": has_both_npis and new.prescriber_npi != stored.prescriber_npi,
-        "PAT07": _is_other_name(new.patient_last_name, stored.patient_last_name),
-        "PAT08": _is_other_name(new.patient_first_name, stored.patient_first_name),
+        "PAT07": is_other_name(new.patient_last_name, stored.patient_last_name),
+        "PAT08": is_other_name(new.patient_first_name, stored.patient_first_name),
         "PAT18": new.patient_born_on != stored.patient_born_on,
     }
     return next((field for field, differs in differences.items() if differs), "")
 
 
-def _is_other_name(new: str, stored: str) -> bool:
+def is_other_name(new: str, stored: str) -> bool:
+    """Return whether two names differ in more than case, accents and punctuation."""
     return new != stored and _letters(new) != _letters(stored)
 
 

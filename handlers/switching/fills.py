@@ -1,15 +1,17 @@
 """Store the fills of an earlier system (rules 49, 130).
 
-Nobody can correct an old fill, so a row is refused only if it cannot be identified or shown. Its other faults are warnings.
+Nobody can correct an old fill, so a row is refused only if it cannot be identified or shown, or if it conflicts with an
+earlier row of its extract. Its other faults are warnings.
 A fill that is imported is never late, opens no error, covers no day of reporting, and sends nothing.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from functools import partial
+from operator import attrgetter
 from types import MappingProxyType
 from typing import Final
 
@@ -19,6 +21,7 @@ from handlers.dispensing.register_checks import EXEMPT, LATE, RegisterChecks, So
 from handlers.outcomes import Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handles
+from handlers.switching.key_conflicts import FillRow, KeyConflicts
 from handlers.switching.tally import RowRefused, Tally
 from messages.asap.blocks import read_pharmacy
 from messages.asap.escapes import ESCAPE, Escapes
@@ -197,35 +200,66 @@ async def _store(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
     read = context.prepared
     products = {product for run in read.runs for content in run.contents for product in content.products}
     checks, sources = await checks_and_sources(context, read.pharmacies, products)
-    exemptions = context.message.exemptions
     named = {run.pharmacy: read.pharmacies[run.pharmacy] for run in read.runs}
     numbers = {place: _numbers_of(pharmacy, sources[place]) for place, pharmacy in named.items()}
-    contents = [
-        content
-        if content.dispenser == numbers[run.pharmacy][0]
-        else content._replace(dispenser=numbers[run.pharmacy][0])
-        for run in read.runs
-        for content in _marked(run, checks, sources[run.pharmacy], exemptions)
-    ]
-    to_store = await other_numbers.replace_twins(context.tx, contents, now=context.now, seq=context.seq)
-    stored = await dispensations.store_imported(context.tx, to_store, now=context.now, seq=context.seq)
+    rows: list[FillRow] = []
+    for run in read.runs:
+        contents = _marked(run, checks, sources[run.pharmacy], context.message.exemptions)
+        rows += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
+    tally = await _store_rows(context, rows)
     await unread_persons.add(context.tx, read.patients, seq=context.seq)
     particulars = [_registrant(named[place], numbers[place][0], sources[place]) for place in sorted(named)]
     await registrants.update(context.tx, [(registrant, read.said_at, context.seq) for registrant in particulars])
-    days = map(date.fromisoformat, {content.filled_on for content in contents})
-    contained = FillsContained(
+    tally.contained = _describe_batch(read, rows, numbers)
+    refused_positions = {refusal.row for refusal in tally.refused}
+    fills = (row.content for row in rows if row.status != "void" and row.position not in refused_positions)
+    tally.unknown_drugs = checks.count_unlisted(fills)
+    return tally.done(context)
+
+
+def _build_rows(run: Run, contents: Iterable[Content], *, dispenser: str) -> Iterator[FillRow]:
+    """Yield the rows of a run under the number by which their pharmacy's fills are stored."""
+    for position, content in zip(run.lines, contents, strict=True):
+        renumbered = content if content.dispenser == dispenser else content._replace(dispenser=dispenser)
+        yield FillRow(position, run.status, renumbered)
+
+
+async def _store_rows(context: HandlerContext[ImportFills, ReadFills], rows: Sequence[FillRow]) -> Tally:
+    """Store the rows, and count each row of the batch as stored, repeated or refused."""
+    tx = context.tx
+    contents = await other_numbers.replace_twins(tx, [row.content for row in rows], now=context.now, seq=context.seq)
+    remaining_rows = rows
+    if len(contents) < len(rows):
+        remaining_keys = {content[:6] for content in contents}
+        remaining_rows = [row for row in rows if row.content[:6] in remaining_keys]
+    conflicts = KeyConflicts(tx, remaining_rows, context.message.earlier_batches or ())
+    stored = await dispensations.store_imported(
+        tx, contents, now=context.now, seq=context.seq, may_replace=conflicts.may_replace
+    )
+    return Tally(
+        stored=stored,
+        repeated=len(rows) - stored - len(conflicts.refused),
+        refused=sorted((*context.prepared.refused, *conflicts.refused), key=attrgetter("row")),
+        warnings=conflicts.warnings,
+    )
+
+
+def _describe_batch(read: ReadFills, rows: Sequence[FillRow], numbers: Mapping[int, Sequence[str]]) -> FillsContained:
+    """Return the time, days and pharmacies of a batch. ``numbers`` has all numbers of each pharmacy, by its position."""
+    days = map(date.fromisoformat, {row.content.filled_on for row in rows})
+    all_numbers: set[str] = set()
+    stored_under = {}
+    for place, pharmacy_numbers in numbers.items():
+        all_numbers.update(pharmacy_numbers)
+        number_in_rows = read.pharmacies[place].dispenser
+        if number_in_rows != pharmacy_numbers[0]:
+            stored_under[number_in_rows] = pharmacy_numbers[0]
+    return FillsContained(
         extracted_at=as_moment(real_time_of(read.said_at)),
         periods=joined_periods((day, day) for day in days),
-        dispensers=tuple(sorted({number for some in numbers.values() for number in some})),
-        stored_under={
-            pharmacy.dispenser: numbers[place][0]
-            for place, pharmacy in named.items()
-            if pharmacy.dispenser != numbers[place][0]
-        },
+        dispensers=tuple(sorted(all_numbers)),
+        stored_under=stored_under,
     )
-    unknown = checks.count_unlisted(content for run in read.runs if run.status != "void" for content in run.contents)
-    tally = Tally(stored, len(contents) - stored, list(read.refused), contained=contained, unknown_drugs=unknown)
-    return tally.done(context)
 
 
 def _numbers_of(pharmacy: Pharmacy, source: Source) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from messages.registration import Applicant
 from store.accounts import credentials
 from store.accounts.credentials import CredentialStatus
 from store.contract import Transaction, as_text
+from store.dispensing.dispensations import Content, identity_of
 from store.fields import read, run_with
 
 IMPORT: Final = "import"
@@ -25,6 +26,34 @@ class DispenserDetails:
 
     contact_phone: str
     closed_on: date | None
+
+
+@dataclass(frozen=True, slots=True)
+class FillVersion:
+    """The drug and the patient in one version of a stored fill."""
+
+    said_at: str
+    """The stored time of the extract or transaction that brought this version."""
+    original: str
+    """The record as it was sent."""
+    product_id: str
+    """The NDC or other product number."""
+    ingredients: str
+    """The NDCs of a compound, separated by spaces."""
+    patient_last_name: str
+    """The last name of the patient, or of the animal's owner."""
+    patient_first_name: str
+    """The first name of the same person."""
+    patient_born_on: str
+    """The date of birth of the same person."""
+    species: str
+    """The ASAP code that says whether the patient is a person or an animal."""
+
+
+async def load_fill_versions(tx: Transaction, content: Content) -> list[FillVersion]:
+    """Return all versions of the stored fill that has the same record key, beginning with the current one."""
+    rows = await tx.rows("dispensations.said", **identity_of(content))
+    return [read(FillVersion, row) for row in rows]
 
 
 async def insert_account(

@@ -6,14 +6,15 @@ it. Fills are read in pages of whole messages, which keeps each transaction shor
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
-from datetime import datetime
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import date, datetime
 from typing import Final, NamedTuple
 
-from messages.import_ import ComparedFills, ImportComparison, ImportWithdrawal, WithdrawnFills
+from messages.import_ import ComparedFills, ImportComparison, ImportWithdrawal, PharmacyMonth, WithdrawnFills
 from store.contract import Row, Transaction
-from store.dispensing import dispensations
+from store.dispensing import dispensations, dispensers
+from store.dispensing.dispensers import Dispenser
 from store.dispensing.extracts import said_at_of
 from store.dispensing.order import Said
 
@@ -44,15 +45,56 @@ async def compare(tx: Transaction, asked: ImportComparison, *, seq: int) -> Comp
     )
     own_seqs, said_at = set(asked.batch_seqs), said_at_of(asked.extracted_at)
     extract, counts = Said(said_at, max(own_seqs, default=0)), Counter[str]()
+    missing_rows: list[Row] = []
+    present_rows: list[Row] = []
     for row in _in_scope(rows, asked):
         last = max(Said(row["said_at"], row["seq"]), Said(row["confirmed_at"], row["confirmed_seq"]))
         is_same = last.seq in own_seqs if own_seqs else last.at == said_at
         age = "same" if is_same else "older" if last < extract else "newer"
         if row["state"] == "active":
             counts[age] += row["fills"]
+            same_age_rows = missing_rows if age == "older" else present_rows
+            same_age_rows.append(row)
         elif age == "newer":
             counts["withdrawn_later"] += row["fills"]
-    return ComparedFills(**counts, next_seq=page.next_seq)
+    pharmacy_months = await _count_pharmacy_months(tx, missing_rows, present_rows) if asked.by_pharmacy else ()
+    return ComparedFills(**counts, pharmacy_months=pharmacy_months, next_seq=page.next_seq)
+
+
+async def _count_pharmacy_months(
+    tx: Transaction, missing_rows: Sequence[Row], present_rows: Sequence[Row]
+) -> tuple[PharmacyMonth, ...]:
+    numbers = {row["dispenser"] for row in (*missing_rows, *present_rows)}
+    register = await dispensers.by_number(tx, numbers) or {}
+    missing = _group_by_pharmacy_month(missing_rows, register)
+    present = _group_by_pharmacy_month(present_rows, register)
+    return tuple(
+        PharmacyMonth(
+            dispenser=dispenser,
+            month=month,
+            missing=sum(row["fills"] for row in missing[dispenser, month]),
+            present=sum(row["fills"] for row in present[dispenser, month]),
+            last_missing_on=_find_last_day(missing[dispenser, month]),
+            last_present_on=_find_last_day(present[dispenser, month]),
+        )
+        for dispenser, month in sorted({*missing, *present})
+    )
+
+
+def _group_by_pharmacy_month(
+    rows: Sequence[Row], register: Mapping[str, Dispenser]
+) -> defaultdict[tuple[str, str], list[Row]]:
+    """Group rows by pharmacy and month. A registered pharmacy is the same under each of its numbers."""
+    groups = defaultdict[tuple[str, str], list[Row]](list)
+    for row in rows:
+        pharmacy = register.get(row["dispenser"])
+        number = pharmacy.numbers[0] if pharmacy else row["dispenser"]
+        groups[number, row["filled_on"][:7]].append(row)
+    return groups
+
+
+def _find_last_day(rows: Sequence[Row]) -> date | None:
+    return date.fromisoformat(max(row["filled_on"] for row in rows)) if rows else None
 
 
 def _in_scope(rows: Sequence[Row], asked: ImportComparison) -> Iterator[Row]:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
-from contextlib import nullcontext
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
@@ -12,101 +10,17 @@ import pytest
 
 from handlers.switching import fills as fill_handlers
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
-from messages.dispenser import DispenserRegistered
 from messages.errors import BrokerAway
 from messages.import_ import FillPeriod, ImportWithdrawal
-from messages.message import GROUPS
 from store.dispensing.dispensations import Content
 from store.operations import overview
-from store.switching import snapshots
 from tests.conformance.switching.test_fills import asap, fill
 from tests.helpers import records
-from tests.helpers.databases import rows
-from tests.helpers.vendor import spreadsheet
-from tests.portal.in_process import DirectPublisher, portal_in
+from tests.helpers.fill_imports import COMPLETE, DEA, FIRST, LAST, LATER, NCPDP, NPI, OTHER, by_npi, many, row
 from workers.cli.app import WrongUse
-from workers.cli.importing import commands, run, snapshot
-from workers.cli.importing import fills as fill_reader
+from workers.cli.importing import commands
 from workers.cli.importing.run import Options
 from workers.settings import load_settings
-
-DEA, NPI, NCPDP, OTHER = "BX1234563", "1234567893", "0712340", "FE1234563"
-FIRST, LAST, LATER = "2026-06-01T18:00", "2026-06-05T18:00", "2026-06-06T18:00"
-COMPLETE = {"extracted_at": LAST, "complete_for": "2026-01-01..2026-05-31"}
-
-
-def row(number, **changed):
-    return {
-        "dispenser.dea": DEA, "dispenser.npi": "", "dispenser.ncpdp": "", "prescription_number": number,
-        "written_on": "2026-01-01", "filled_on": "2026-05-02", "fill_number": "1", "quantity": "30", "days_supply": "15",
-        "product_id": records.OPIOID, "patient.last_name": "Alder", "patient.first_name": "Robin",
-        "patient.date_of_birth": "1980-02-14", "prescriber.dea": "AS1234563",
-    } | changed  # fmt: skip
-
-
-def by_npi(number):
-    return row(number, **{"dispenser.dea": "", "dispenser.npi": NPI})
-
-
-def many(count):
-    return [row(f"M{no:03}") for no in range(count)]
-
-
-class Operator:
-    def __init__(self, portal, folder, capsys):
-        self.portal, self.folder, self.capsys = portal, folder, capsys
-        self.publisher = DirectPublisher("test", portal.processor, portal.counted)
-
-    async def imports(self, table, *, columns=None, dry_run=False, accept=(), **flags):
-        """Return the exit code, and how many fills are lacking and withdrawn."""
-        file = table if isinstance(table, Path) else spreadsheet(self.folder / "fills.csv", table)
-        if columns:
-            (self.folder / "map.toml").write_text(columns)
-        options = Options(
-            why="The switch",
-            json=True,
-            dry_run=dry_run,
-            columns=columns and self.folder / "map.toml",
-            accept_column=accept,
-        )
-        self.portal.clock.later(seconds=1)
-        code = await commands.fills(file, options=options, **flags)
-        self.told = json.loads(re.search(r"^\{$.*?^\}$", self.capsys.readouterr().out, re.MULTILINE | re.DOTALL)[0])
-        self.notes = " ".join(self.told["snapshot"]["notes"])
-        return code, self.told["snapshot"]["lacking"], self.told["snapshot"]["withdrawn"]
-
-    async def sends(self, message):
-        return await self.publisher.ask(message, timeout_seconds=30)
-
-    async def registers(self):
-        known = {"name": "Elm Drugs", "dispenser_kind": "pharmacy", "contact_email": "elm@example.org"}
-        await self.sends(DispenserRegistered(dea=DEA, npi=NPI, ncpdp=NCPDP, submitters=("test",), **known))
-
-    async def active(self, columns="prescription_number"):
-        """Return the active fills. The projection must have the same ones."""
-        await self.portal.catch_up()
-        key = "dispenser, prescription_number, filled_on, quantity"
-        stored = await self.rows(f"SELECT {key} FROM dispensations WHERE state = 'active'")
-        assert await self.rows(f"SELECT {key} FROM patient_records") == stored
-        found = await self.rows(f"SELECT {columns} FROM dispensations WHERE state = 'active'")
-        return found if "," in columns else [value for (value,) in found]
-
-    async def rows(self, query):
-        return sorted(await rows(self.portal.store, query))
-
-
-@pytest.fixture
-async def operator(store_url, tmp_path, monkeypatch, capsys):
-    rights = {"publishers": {"test": ("*", "import.*")}, "speaks_for": {"test": GROUPS}}
-    async with portal_in(tmp_path, store_url, **rights) as portal:
-        await records.know_drugs(portal.store)
-        made = Operator(portal, tmp_path, capsys)
-        monkeypatch.setattr(commands, "site_settings", load_settings)
-        monkeypatch.setattr(run, "broker_url", lambda _: "")
-        monkeypatch.setattr(run, "Publisher", lambda *_, **__: nullcontext(made.publisher))
-        for module, name in ((fill_reader, "_BATCH_ROWS"), (snapshots, "_PAGE_ROWS"), (snapshot, "WITHDRAWALS_MAX")):
-            monkeypatch.setattr(module, name, 2 if module is snapshot else 20)
-        yield made
 
 
 async def test_rule_130_a_complete_extract_withdraws_what_it_lacks_once_the_count_is_confirmed(operator):

@@ -23,7 +23,7 @@ from messages.files.archives import Member, is_workbook, members_of
 from messages.files.table_files import open_table
 from messages.files.tables import Row, Table
 from messages.fill_columns import AS_IS, COLUMNS, EXEMPTION, EXTRACTED_AT, FillRows, WrongCell, cells_in
-from messages.import_ import FILL_CHARS_MAX, ImportFills
+from messages.import_ import FILL_CHARS_MAX, SEQ_MAX, BatchRange, ImportFills
 from messages.record_layout import VERSION
 from messages.sheets.cells import Calendar
 from messages.sheets.column_map import ColumnMap
@@ -44,12 +44,15 @@ from workers.cli.importing.batches import (
     sample_of,
 )
 from workers.cli.importing.fill_checks import checked
+from workers.cli.importing.transaction_times import date_transaction
 from workers.factory import now
 
 _BATCH_ROWS: Final = 2500
 _TOO_LONG: Final = f"The row has more than {FILL_CHARS_MAX:,} characters"
 _LIMITS: Final = replace(LIMITS, members_max=10_000)
 """An archive may have the daily files of many years."""
+_ALL_BATCHES: Final = (BatchRange(first_seq=0, last_seq=SEQ_MAX),)
+"""A file of refused rows continues an earlier import. Without a time, any stored batch may belong to its extract."""
 _EXEMPTION_AT, _EXTRACTED_AT = COLUMNS.index(EXEMPTION), COLUMNS.index(EXTRACTED_AT)
 
 
@@ -73,6 +76,7 @@ class _Form(NamedTuple):
     separator: str
     terminator: str
     extracted_at: datetime | None
+    earlier_batches: tuple[BatchRange, ...] | None = None
 
 
 class _Fill(NamedTuple):
@@ -162,11 +166,12 @@ class FillReader:
 
     def _of_asap(self, member: Member) -> Iterator[_Fill]:
         for (header, separator, terminator), records in groupby(_records_in(member), attrgetter("transaction")):
-            made_at = self.extracted_at or header.made_at(self.policy.zone)
+            made_at, dated_records = date_transaction(header, records, self.policy.zone)
+            made_at = self.extracted_at or made_at
             if made_at is None:
                 raise Malformed("TH05 and TH06 do not say when it was made. Say that with --extracted-at.")
             form = _Form(header.version, separator, terminator, made_at)
-            for record in records:
+            for record in dated_records:
                 origin = Origin(record.line, _CellsOfRecord(record, made_at), not record.fault)
                 yield _Fill(form, origin, record.text, None, record.fault)
 
@@ -212,6 +217,7 @@ class _TableRows:
         self, table: Table, rows: Iterable[Row], reader: FillReader, may_have_decimal_commas: Callable[[], bool]
     ) -> None:
         self._table, self._map, self._extracted_at = rows, reader.column_map, reader.extracted_at
+        self._has_refused_rows = any(name in OWN_COLUMNS for name in table.unknown)
         layout, columns = self._map.layout_of(FILLS)
         places = [
             place
@@ -231,7 +237,7 @@ class _TableRows:
         )
 
     def __iter__(self) -> Iterator[_Fill]:
-        form = usual = _Form(VERSION, fill_columns.SEPARATOR, fill_columns.TERMINATOR, self._extracted_at)
+        form = usual = self._build_form(self._extracted_at)
         for line, all_cells, is_whole in self._table:
             origin = Origin(line, self._present(all_cells), is_whole)
             if not is_whole:
@@ -239,12 +245,14 @@ class _TableRows:
                 continue
             cells = self._in_our_order([*self._map.translated(self.columns, origin.cells), ""])
             try:
-                form = (
-                    usual._replace(extracted_at=self._moment(cells[_EXTRACTED_AT])) if cells[_EXTRACTED_AT] else usual
-                )
+                form = self._build_form(self._moment(cells[_EXTRACTED_AT])) if cells[_EXTRACTED_AT] else usual
                 yield _Fill(form, origin, self._rows.text_of(cells), _exemption(cells[_EXEMPTION_AT]))
             except WrongCell as wrong:
                 yield _Fill(form, origin, reason=wrong.cause, column=wrong.column)
+
+    def _build_form(self, extracted_at: datetime | None) -> _Form:
+        earlier_batches = _ALL_BATCHES if self._has_refused_rows and extracted_at is None else None
+        return _Form(VERSION, fill_columns.SEPARATOR, fill_columns.TERMINATOR, extracted_at, earlier_batches)
 
     def _moment(self, text: str) -> datetime:
         try:

@@ -46,6 +46,8 @@ class BatchSender:
             Invalid: the workers did not handle the batch.
             BrokerAway: no answer came in time.
         """
+        if isinstance(batch, ImportFills):
+            batch = self.fills.link_to_extract(batch)
         result = await self._result_of(batch)
         if isinstance(batch, ImportFills) and result.contained is not None:
             self.fills.add(batch, result.contained, result.seq)

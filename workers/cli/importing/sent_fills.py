@@ -4,9 +4,19 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import pairwise
+from operator import attrgetter
 
 from messages import fill_columns
-from messages.import_ import FillPeriod, FillsContained, ImportComparison, ImportFills, joined_periods
+from messages.import_ import (
+    BATCH_RANGES_MAX,
+    BatchRange,
+    FillPeriod,
+    FillsContained,
+    ImportComparison,
+    ImportFills,
+    joined_periods,
+)
 
 
 @dataclass(slots=True)
@@ -18,6 +28,17 @@ class SentFills:
     _times: set[datetime] = field(default_factory=set)
     """The earliest and the latest."""
     _untimed_seqs: list[int] = field(default_factory=list)
+    _untimed_ranges: list[BatchRange] = field(default_factory=list)
+    """The same batches in the compact form that each further batch carries."""
+
+    def link_to_extract(self, batch: ImportFills) -> ImportFills:
+        """Return a batch that names the earlier batches of its extract, unless its time or its own list identifies them.
+
+        A resumed run receives the same message numbers as the first run, so it builds the same batches.
+        """
+        if batch.extracted_at is not None or batch.earlier_batches or not self._untimed_ranges:
+            return batch
+        return batch.model_copy(update={"earlier_batches": tuple(self._untimed_ranges)})
 
     def add(self, batch: ImportFills, contained: FillsContained, seq: int) -> None:
         """Note a batch that was handled as the message ``seq``."""
@@ -28,6 +49,7 @@ class SentFills:
             self._dispensers.update(contained.dispensers)
             if batch.extracted_at is None:
                 self._untimed_seqs.append(seq)
+                _add_to_ranges(self._untimed_ranges, seq)
 
     def is_all_of(self, extracted_at: datetime) -> bool:
         """Tell whether every fill was stored with this time."""
@@ -42,3 +64,16 @@ class SentFills:
             batch_seqs=tuple(self._untimed_seqs),
             before_seq=before_seq,
         )
+
+
+def _add_to_ranges(ranges: list[BatchRange], seq: int) -> None:
+    """Add a batch. If there are then too many ranges, join the two that have the fewest other messages between them."""
+    ranges.append(BatchRange(first_seq=seq, last_seq=seq))
+    ranges.sort(key=attrgetter("first_seq"))
+    if len(ranges) <= BATCH_RANGES_MAX:
+        return
+    gaps = [later.first_seq - earlier.last_seq for earlier, later in pairwise(ranges)]
+    index = gaps.index(min(gaps))
+    earlier, later = ranges[index : index + 2]
+    last_seq = max(earlier.last_seq, later.last_seq)
+    ranges[index : index + 2] = [BatchRange(first_seq=earlier.first_seq, last_seq=last_seq)]

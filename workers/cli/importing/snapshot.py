@@ -22,11 +22,10 @@ from messages.import_ import (
 from workers.cli.app import WrongUse
 from workers.cli.files import reading
 from workers.cli.importing.batches import OWN_COLUMNS
+from workers.cli.importing.missing_fills import MISSING_PERCENT_MAX, MissingFills, exceeds_threshold
 from workers.cli.importing.sending import BatchSender, ask
 from workers.cli.output import hint
 
-_UNCONFIRMED_PERCENT_MAX: Final = 2
-"""Corrections touch few fills. More suggest a missing file, a wrong period or a wrong mapping."""
 _HEADER_BYTES: Final = 200
 
 CompleteFor = Annotated[
@@ -39,7 +38,8 @@ CompleteFor = Annotated[
 ConfirmWithdrawal = Annotated[
     int | None,
     Parameter(
-        help=f"How many fills to withdraw, if they are over {_UNCONFIRMED_PERCENT_MAX}% of the period's imported ones."
+        help=f"How many fills to withdraw. This is required if the extract lacks over {MISSING_PERCENT_MAX}% of the period's "
+        "imported fills, or has a gap in a month or a pharmacy."
     ),
 ]
 
@@ -87,7 +87,7 @@ class Snapshot:
             return
         is_correction = all(map(_has_corrected_rows, self.files))
         if sender.fills.periods and not is_correction:
-            found = await _compare(sender, sender.fills.comparison(before_seq=sender.started_seq))
+            found, _ = await _compare(sender, sender.fills.comparison(before_seq=sender.started_seq))
             self._note_other_runs(found, surplus=found.same + stored - read)
             if self.period is None:
                 self._note_lacking(found.older, sender.fills.periods, refused)
@@ -130,11 +130,15 @@ class Snapshot:
                 "and with the workers' clock."
             )
             return
-        found = await _compare(sender, ImportComparison(extracted_at=extracted_at, periods=(period,)))
-        lacking, total = found.older, found.older + found.same + found.newer
+        comparison = ImportComparison(extracted_at=extracted_at, periods=(period,), by_pharmacy=True)
+        found, missing_fills = await _compare(sender, comparison)
+        lacking = found.older
+        total = found.older + found.same + found.newer
+        gaps = missing_fills.describe_gaps()
         self.result.lacking = lacking
-        kinds = " They were voided, or replaced by a fill with another date or quantity." if lacking else ""
-        self._note(f"Imported fills of {period} that this extract lacks: {lacking:,} of {total:,}.{kinds}")
+        self._note(f"Imported fills of {period} that this extract lacks: {lacking:,} of {total:,}.")
+        for line in (*missing_fills.describe_locations(), *gaps):
+            self._note(line)
         if found.newer:
             self._note(
                 f"Fills of these days that came with a later extract, and stay as they are: {found.newer:,}. "
@@ -146,11 +150,10 @@ class Snapshot:
             self._stop(
                 "Corrected rows alone are no extract. Give the --extracted-at of the extract that they are from."
             )
-        elif lacking * 100 > total * _UNCONFIRMED_PERCENT_MAX and self.confirmed != lacking:
-            self._stop(
-                f"That is more than {_UNCONFIRMED_PERCENT_MAX}%. Check the period, and that no file is missing. "
-                f"If the number is right, repeat the command with --confirm-withdrawal {lacking}."
-            )
+        elif self.confirmed != lacking and exceeds_threshold(lacking, total):
+            self._request_confirmation(f"More than {MISSING_PERCENT_MAX}% of the period's fills are missing.", lacking)
+        elif self.confirmed != lacking and gaps:
+            self._request_confirmation("The gaps listed above suggest that the extract is incomplete.", lacking)
         elif lacking:
             await self._withdraw(sender, period, extracted_at, lacking)
 
@@ -167,6 +170,12 @@ class Snapshot:
                 after_seq = step.next_seq
         finally:
             self._note(f"Withdrawn: {self.result.withdrawn:,} of {lacking:,}.")
+
+    def _request_confirmation(self, reason: str, lacking: int) -> None:
+        self._stop(
+            f"{reason} Check the period, and that no file is missing or cut off. "
+            f"If these fills should be withdrawn, repeat the command with --confirm-withdrawal {lacking}."
+        )
 
     def _stop(self, reason: str) -> None:
         self.result.is_stopped = True
@@ -194,14 +203,16 @@ def period_of(text: str | None) -> FillPeriod | None:
         ) from None
 
 
-async def _compare(sender: BatchSender, asked: ImportComparison) -> ComparedFills:
-    """Add up the counts of all pages."""
+async def _compare(sender: BatchSender, asked: ImportComparison) -> tuple[ComparedFills, MissingFills]:
+    """Add up the counts of all pages, in total and, if requested, by pharmacy and month."""
     counts = Counter[str]()
+    missing_fills = MissingFills()
     while True:
         page = ComparedFills.model_validate((await ask(sender.publisher, asked, sender.timeout_seconds)).result)
-        counts.update(page.model_dump(exclude={"next_seq"}))
+        counts.update(page.model_dump(exclude={"next_seq", "pharmacy_months"}))
+        missing_fills.add(page.pharmacy_months)
         if page.next_seq is None:
-            return ComparedFills(**counts, next_seq=None)
+            return ComparedFills.model_validate({**counts, "next_seq": None}), missing_fills
         asked = asked.model_copy(update={"after_seq": page.next_seq})
 
 
