@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import date, datetime
 from functools import cache
 from typing import NamedTuple
@@ -191,7 +191,7 @@ async def store_imported(
                 continue
             if is_same and is_active:  # so that an extract between the two changes nothing
                 confirmed[identity] = content.said_at
-                records[identity] = replace(known, last_said=Said(content.said_at, seq))
+                records[identity] = _Known(True, known.seq, Said(content.said_at, seq), known.original)
                 continue
             if is_active and known.is_active and may_replace and not await may_replace(index, known.last_said):
                 continue
