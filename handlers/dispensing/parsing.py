@@ -106,7 +106,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     """
     rules = file_rules(policy, now)
     reading = Reading(body, rules)
-    made_at = reading.header.made_at(policy.zone) if reading.header and not is_made_now else None
+    made_at = reading.header.made_at(policy.zone, now) if reading.header and not is_made_now else None
     created_at = as_text(min(made_at or now, now))
     good, errors = _Good(rules.today.isoformat(), created_at), []
     for chunk in reading.chunks():
