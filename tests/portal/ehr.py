@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from base64 import b64encode, urlsafe_b64encode
+from base64 import b64decode, urlsafe_b64encode
 from contextlib import asynccontextmanager
 from functools import cache
 from hashlib import sha256
 from html import escape
-from urllib.parse import parse_qsl, urlencode
+from urllib.parse import parse_qsl, unquote_plus, urlencode
 
 from joserfc import jwt
 from joserfc.jwk import RSAKey
 from starlette.applications import Starlette
-from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse, Response
+from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 from starlette.routing import Route
 
 from tests.portal.patients import BORN_ON
@@ -48,17 +48,23 @@ def practitioner(*people):
 
 
 class MockEhr:
-    """Tests change what it answers: ``claims``, ``tokens``, ``configuration``, ``signing_key``, or whole ``answers`` by path."""
+    """Tests change what it answers: ``claims``, ``tokens``, ``configuration``, ``signing_key``, or whole ``answers``.
+
+    The keys of ``answers`` are paths or resource types.
+    """
 
     def __init__(self, port):
         self.url = f"http://localhost:{port}"  # another site than 127.0.0.1
         self.fhir_url, self.clock, self.secret = f"{self.url}/fhir", None, SECRET
         self.resources, self.codes, self.paths = {}, {}, []
+        self.headers_by_path = {}
         self.behave()
 
     def behave(self):
         self.claims, self.tokens, self.configuration, self.answers, self.signing_key = {}, {}, {}, {}, key("own")
         self.error = None
+        self.client_authentication = "basic"
+        """How it expects the secret: "basic", "encoded_basic" (form-encoded inside the header) or "post"."""
 
     @property
     def settings(self):
@@ -82,6 +88,7 @@ class MockEhr:
 
     async def answer(self, request):
         self.paths.append(path := request.url.path)
+        self.headers_by_path[path] = request.headers
         if path in self.answers:
             return self.answers[path]
         match path.split("/")[1:]:
@@ -94,6 +101,8 @@ class MockEhr:
                 return self._token(dict(parse_qsl((await request.body()).decode())), request.headers)
             case ["fhir", "Patient" | "Practitioner" as kind, name]:
                 assert request.headers["authorization"] == f"Bearer access-{name[1:]}"
+                if self.answers.get(kind):
+                    return self.answers[kind]
                 return JSONResponse({"id": name} | self.resources[f"{kind}/{name}"])
         endpoints = {"authorization_endpoint": f"{self.url}/authorize", "token_endpoint": f"{self.url}/token"}
         keys = {"jwks_uri": f"{self.url}/keys"}
@@ -104,13 +113,23 @@ class MockEhr:
         }
         return JSONResponse(documents.get(path), 200 if path in documents else 404)
 
+    def _is_client(self, form, headers):
+        if not self.secret:
+            return form["client_id"] == CLIENT
+        if self.client_authentication == "post":
+            return (form.get("client_id"), form.get("client_secret")) == (CLIENT, self.secret)
+        credentials = b64decode(headers.get("authorization", "").removeprefix("Basic ")).decode()
+        if self.client_authentication == "encoded_basic":
+            credentials = unquote_plus(credentials)
+        return credentials == f"{CLIENT}:{self.secret}"
+
     def _token(self, form, headers):
         asked = self.codes[form["code"]]
         challenge = urlsafe_b64encode(sha256(form["code_verifier"].encode()).digest()).decode().rstrip("=")
-        basic = f"Basic {b64encode(f'{CLIENT}:{self.secret}'.encode()).decode()}"
-        is_client = headers.get("authorization") == basic if self.secret else form["client_id"] == CLIENT
-        if not is_client or (challenge, form["redirect_uri"]) != (asked["code_challenge"], asked["redirect_uri"]):
-            return Response(status_code=400)
+        if not self._is_client(form, headers):
+            return JSONResponse({"error": "invalid_client"}, 400)
+        if (challenge, form["redirect_uri"]) != (asked["code_challenge"], asked["redirect_uri"]):
+            return JSONResponse({"error": "invalid_grant"}, 400)
         now, launch = int(self.clock().timestamp()), asked["launch"]
         claims = {"iss": f"{self.url}/id", "aud": CLIENT, "sub": "user-17", "iat": now, "exp": now + 300}
         claims |= {"nonce": asked["nonce"], "fhirUser": f"Practitioner/u{launch}"}

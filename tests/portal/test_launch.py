@@ -4,10 +4,11 @@ import asyncio
 import json
 import logging
 from contextlib import asynccontextmanager
+from unittest.mock import Mock
 
 import httpx2
 import pytest
-from starlette.responses import RedirectResponse, Response, StreamingResponse
+from starlette.responses import JSONResponse, RedirectResponse, Response, StreamingResponse
 
 from messages.account import AccountSuspended, AccountTermsPublished
 from messages.delegate import DelegateLinked, DelegateUnlinked
@@ -23,6 +24,7 @@ from workers.local.up import with_portal
 from workers.portal.app import portal_app
 from workers.portal.cookies import BrowserSecret
 from workers.portal.launch import ehr as ehr_client
+from workers.portal.launch import routes as launch_routes
 from workers.portal.launch.keys import LaunchKeys
 from workers.portal.sending import Refused, Sender
 from workers.portal.site import Site
@@ -389,3 +391,59 @@ def test_unsafe_settings_are_refused(ehrs, why):
 def test_the_client_secret_is_not_shown():
     settings = load_settings(portal_ehrs={"mercy": MERCY | {"client_secret": SECRET}})
     assert SECRET not in shown("portal_ehrs", settings.portal_ehrs) + repr(settings)
+
+
+@pytest.mark.parametrize("secret", ["ab+cd/ef==", "100%25 & more"])
+async def test_a_secret_with_special_characters_works_however_the_server_expects_it(tmp_path, secret):
+    async with clinic_in(tmp_path, secret=secret) as clinic:
+        for expected_method, listed_methods, request_count in [
+            ("post", ["client_secret_basic", "client_secret_post"], 1),
+            ("basic", None, 1),
+            ("encoded_basic", ["client_secret_basic"], 2),
+            ("basic", ["client_secret_basic", "client_secret_post"], 2),
+        ]:
+            clinic.ehr.paths.clear()
+            clinic.ehr.client_authentication = expected_method
+            clinic.ehr.configuration = {"token_endpoint_auth_methods_supported": listed_methods}
+            assert fill_count(await clinic.launch()) == 2
+            assert clinic.ehr.paths.count("/token") == request_count
+
+
+async def test_a_launch_names_its_client_and_follows_an_announced_issuer(clinic):
+    clinic.ehr.configuration = {"issuer": f"{clinic.ehr.url}/new"}
+    assert fill_count(await clinic.launch()) == 2
+    clinic.ehr.claims = {"iss": f"{clinic.ehr.url}/new"}
+    assert fill_count(await clinic.launch()) == 2
+    assert clinic.ehr.headers_by_path["/fhir/.well-known/smart-configuration"]["Epic-Client-ID"] == "pmp"
+
+
+async def test_a_failed_launch_logs_its_cause_without_tokens_or_patient_data(clinic, monkeypatch):
+    log = Mock()
+    monkeypatch.setattr(launch_routes, "log", log)
+    forbidden = {"Patient": JSONResponse({"error": "Sam Aspen"}, 403)}
+    used_code = JSONResponse({"error": "invalid_grant", "error_description": "Sam Aspen"}, 400)
+    v2_scopes = "launch openid fhirUser patient/Patient.rs user/*.rs"
+    for behavior, cause in [
+        (
+            {"tokens": {"scope": "launch openid fhirUser"}, "answers": forbidden},
+            "scopes: patient/Patient.read, user/Practitioner.read.",
+        ),
+        (
+            {"tokens": {"scope": "launch patient/*.read user/*.read Aspen", "id_token": None}},
+            "scopes: openid, fhirUser.",
+        ),
+        ({"tokens": {"scope": v2_scopes}, "answers": forbidden}, "status 403."),
+        ({"secret": "another"}, "invalid_client"),
+        ({"answers": {"/token": used_code}}, "invalid_grant"),
+        ({"answers": {"/token": JSONResponse({"error": ["Aspen"]}, 400)}}, "status 400."),
+        ({"claims": {"iss": "https://login.example.org/new"}}, "issuer https://login.example.org/new,"),
+        ({"claims": {"iss": "https://login.example.org/?patient=Aspen"}}, "not a plain URL"),
+        ({"claims": {"iss": None}}, "issuer is missing"),
+    ]:
+        clinic.ehr.behave()
+        vars(clinic.ehr).update({"secret": SECRET} | behavior)
+        clinic.assert_nothing_searched(await clinic.launch(), cause)
+        reason = log.warning.call_args.kwargs["reason"]
+        assert cause in reason
+        assert ("did not grant" in reason) == cause.startswith("scopes")
+        assert [text for text in ("Aspen", "access-", "eyJ", SECRET) if text in reason] == []

@@ -62,7 +62,7 @@ _BY_FIELD: Final = {
 
 
 class Failure(Exception):
-    """A launch ends without a report. ``detail`` is for the help desk, and has no value from the EHR."""
+    """A launch ends without a report. ``detail`` is for the help desk, and never has a token or patient data."""
 
     def __init__(self, code: str, detail: str = "") -> None:
         super().__init__(code)

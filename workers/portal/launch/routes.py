@@ -22,6 +22,7 @@ from workers.portal import kept_pages
 from workers.portal.launch.ehr import Chart, EhrClient
 from workers.portal.launch.failures import NO_REPORT, NOT_SEARCHED, Failure, explained
 from workers.portal.launch.keys import LaunchKeys
+from workers.portal.launch.oauth import ERROR_CODES
 from workers.portal.launch.visit import LaunchVisit
 from workers.portal.pages.answers import show_report
 from workers.portal.pages.requests import STATES, asked_for, choosing, read_request
@@ -35,11 +36,6 @@ from workers.serving.guard import HEADERS
 log = structlog.get_logger("pmp.portal")
 
 _POLICY: Final = "Content-Security-Policy"
-_OAUTH_ERRORS: Final = frozenset({
-    "access_denied", "invalid_client", "invalid_request", "invalid_scope", "login_required", "server_error",
-    "temporarily_unavailable", "unauthorized_client", "unsupported_response_type",
-})  # fmt: skip
-"""Anybody can write an error into the address, so only these are shown and logged."""
 _STEPS_PER_FORM: Final = 10
 """How many more steps than public forms an address may send. A whole hospital may have one, with many launches under way."""
 
@@ -101,7 +97,7 @@ async def _come_back(site: Site, client: EhrClient, request: Request) -> Respons
     with explained(NOT_SEARCHED):
         code, error = request.query_params.get("code"), request.query_params.get("error")
         if error or not code:
-            raise Failure("ehr_refused", f"The EHR answered {error}." if error in _OAUTH_ERRORS else "")
+            raise Failure("ehr_refused", f"The EHR answered {error}." if error in ERROR_CODES else "")
         if (keys := LaunchKeys.of_state(site, request, client.ehr.name)) is None:
             raise Failure("wrong_state")
         chart = await client.chart(keys, code, site.clock())
