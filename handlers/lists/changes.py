@@ -8,13 +8,16 @@ from typing import Literal
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.reading import newest_first
+from handlers.registration.amending import approved_registration
 from handlers.registration.change_requests import as_registration, may_approve, requirements
 from handlers.registration.form import warnings_about
+from handlers.registration.newer_data import find_newer_data
 from handlers.rights.administrators import administrators_to_tell, held_by
 from messages.lists.accounts import ListedChange
 from messages.lists.registrations import Need
 from messages.values.role_titles import role_title
 from store.accounts import accounts, change_requests
+from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
 from store.contract import Row
 
@@ -43,7 +46,16 @@ async def listed_change(context: AnyContext, request: ChangeRequest, *, is_for_s
         started_by=request.started_by if is_for_staff else None,
         approver=await _approver(context, request) if is_for_staff else None,
         reason=request.reason if is_for_staff else None,
+        newer_data=await _describe_newer_data(context, account, request) if is_for_staff else None,
     )
+
+
+async def _describe_newer_data(context: AnyContext, account: Account, request: ChangeRequest) -> tuple[str, ...] | None:
+    if request.what != "role":
+        return None
+    registration = await approved_registration(context, account)
+    newer_data = await find_newer_data(context, request, registration.applicant)
+    return tuple(newer_data.describe()) or None
 
 
 async def _approver(context: AnyContext, request: ChangeRequest) -> Literal["reader", "another", "nobody"]:

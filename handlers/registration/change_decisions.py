@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 from handlers.accounts.change_requests import describe, end_request
 from handlers.accounts.delegates import notify_delegate
@@ -12,10 +13,11 @@ from handlers.accounts.suspensions import record
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.roles import Role
-from handlers.registration.amending import LABELS, approved_registration, differences, review_credentials
+from handlers.registration.amending import LABELS, NUMBER_FIELDS, approved_registration, differences, review_credentials
 from handlers.registration.change_requests import as_registration, named_request, requirements
 from handlers.registration.corrections import apply_correction, check_correction, would_undo
 from handlers.registration.form import check_numbers
+from handlers.registration.newer_data import NewerData, find_newer_data, find_reassigned_credentials, is_same_number
 from handlers.registration.supervisors import update_applicants
 from handlers.registry import handles
 from handlers.rights.administrators import is_administrator
@@ -108,42 +110,76 @@ async def _apply(context: _Deciding, account: Account, request: ChangeRequest) -
         await apply_correction(context, account, request.correction)
         return []
     if request.form is None:
-        await _add_number(context, account, request.value)
+        await _add_number(context, request, request.value)
         return []
-    return await _change_role(context, account, context.programme.roles.named(request.value), request.form)
+    return await _change_role(context, account, request, request.form)
 
 
-async def _add_number(context: _Deciding, account: Account, number: str) -> None:
-    """Add a DEA number. It takes the place of the main one only if that has lapsed (rule 21)."""
-    await add_dea_number(context.tx, account.account_id, number, field="dea_number")
-    if await has_lapsed_dea(context, account.account_id):
-        await credentials.set_number(context.tx, account.account_id, "dea", number)
+async def _add_number(context: _Deciding, request: ChangeRequest, number: str) -> None:
+    """Add a DEA number. It replaces the main one only if that has lapsed and is older than the request (rule 21)."""
+    await add_dea_number(context.tx, request.account_id, number, field="dea_number")
+    is_main_number_newer = "dea" in await find_reassigned_credentials(context, request)
+    if not is_main_number_newer and await has_lapsed_dea(context, request.account_id):
+        await credentials.set_number(context.tx, request.account_id, "dea", number)
 
 
-async def _change_role(context: _Deciding, account: Account, role: Role, asked: Applicant) -> list[str]:
-    """Give the account the role and its form. Earlier numbers stay, because the fills under them are still the user's."""
-    tx, account_id = context.tx, account.account_id
+async def _change_role(context: _Deciding, account: Account, request: ChangeRequest, requested: Applicant) -> list[str]:
+    """Give the account the role and its form, except for newer data. Return lines for the account's history."""
+    role = context.programme.roles.named(request.value)
     registration = await approved_registration(context, account)
-    old = registration.applicant.model_dump()
-    kept = {name: old[name] for name in (*LABELS, "middle_name", "date_of_birth") if getattr(asked, name) is None}
-    kept |= {name: old[name] for name in ("first_name", "last_name", "dea_number") if old[name]}
-    at_institution = registration.applicant if asked.institution_dea_number is None else asked
-    kept["institution_dea_suffix"] = at_institution.institution_dea_suffix
-    form = asked.model_copy(update=kept)
-    if asked.dea_number:
-        await _add_number(context, account, asked.dea_number)
-    await credentials.set_numbers(tx, account_id, asked.model_copy(update={"dea_number": None}))
-    await registrations.amend(tx, replace(registration, role=role.name, applicant=form))
-    await accounts.set_role(tx, account_id, role.name)
-    workplace = form.employer_name or form.agency_name
-    profile = AccountProfileChanged.model_construct(
-        account_id=account_id, facility=workplace, phone=form.phone, specialty=asked.specialty
-    )
-    await accounts.set_profile(tx, account, profile)
+    approved = registration.applicant
+    newer_data = await find_newer_data(context, request, approved)
+    requested = _replace_outdated_numbers(requested, approved, newer_data)
+    form = _merge_forms(requested, approved)
+
+    if requested.dea_number:
+        await _add_number(context, request, requested.dea_number)
+    await credentials.set_numbers(context.tx, account.account_id, requested.model_copy(update={"dea_number": None}))
+    await registrations.amend(context.tx, replace(registration, role=role.name, applicant=form))
+    await accounts.set_role(context.tx, account.account_id, role.name)
+    await _update_profile(context, account, requested, newer_data)
     await _end_unfit_links(context, account, role)
-    context.publish("account.role_changed", {"account_id": account_id, "role": role.name})
-    earlier = role_title(account.role)
-    return [f"Earlier role: {earlier}", *differences(old, form.model_dump())]
+    context.publish("account.role_changed", {"account_id": account.account_id, "role": role.name})
+
+    changed_values = differences(approved.model_dump(), form.model_dump())
+    return [f"Earlier role: {role_title(account.role)}", *changed_values, *newer_data.describe()]
+
+
+def _replace_outdated_numbers(requested: Applicant, approved: Applicant, newer_data: NewerData) -> Applicant:
+    """Return the requested form with the account's newer numbers. A new DEA number stays, because a user can have several."""
+    updates: dict[str, str | None] = {}
+    for kind, current_number in newer_data.numbers.items():
+        if kind != "dea":
+            updates[NUMBER_FIELDS[kind]] = current_number
+        elif is_same_number(kind, requested.dea_number or "", approved.dea_number):
+            updates["dea_number"] = None
+    return requested.model_copy(update=updates)
+
+
+def _merge_forms(requested: Applicant, approved: Applicant) -> Applicant:
+    """Return the new approved form. Earlier numbers stay, because the fills under them are still the user's."""
+    kept: dict[str, object] = {}
+    for field in (*LABELS, "middle_name", "date_of_birth"):
+        if getattr(requested, field) is None:
+            kept[field] = getattr(approved, field)
+    for field in ("first_name", "last_name", "dea_number"):
+        if getattr(approved, field):
+            kept[field] = getattr(approved, field)
+    institution_form = approved if requested.institution_dea_number is None else requested
+    kept["institution_dea_suffix"] = institution_form.institution_dea_suffix
+    return requested.model_copy(update=kept)
+
+
+async def _update_profile(context: _Deciding, account: Account, requested: Applicant, newer_data: NewerData) -> None:
+    values: dict[str, Any] = {
+        "facility": requested.employer_name or requested.agency_name,
+        "phone": requested.phone,
+        "specialty": requested.specialty,
+    }
+    for field in newer_data.profile_fields:
+        del values[field]
+    profile = AccountProfileChanged.model_construct(account_id=account.account_id, **values)
+    await accounts.set_profile(context.tx, account, profile)
 
 
 async def _end_unfit_links(context: _Deciding, account: Account, role: Role) -> None:

@@ -20,6 +20,7 @@ from handlers.registration.amending import (
     with_only,
 )
 from handlers.registration.form import check_numbers
+from handlers.registration.newer_data import find_reassigned_credentials, is_same_number
 from handlers.registry import handles
 from handlers.rights.users import held_account
 from messages.account import AccountCorrected, AccountProfileChanged
@@ -92,9 +93,19 @@ async def check_correction(context: Context, account: Account, request: ChangeRe
     assert request.correction is not None
     plan = await _plan(context, account, request.correction)
     await check_numbers(context, plan.checked, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed))
-    if plan.summary != request.value:
+    if plan.summary != request.value or await _would_replace_newer_number(context, request, plan):
         text = "The account has changed since this correction was started. Reject it, or start it again (rule 125)."
         raise Refuse("not_ready", text, field="change_id")
+
+
+async def _would_replace_newer_number(context: Context, request: ChangeRequest, plan: _Plan) -> bool:
+    """Return whether a correction would replace a number that the licensing system set after it was started."""
+    for kind in await find_reassigned_credentials(context, request):
+        corrected = plan.changed.get(NUMBER_FIELDS[kind])
+        current = await credentials.number_of(context.tx, request.account_id, kind)
+        if corrected and not is_same_number(kind, corrected, current):
+            return True
+    return False
 
 
 async def apply_correction(context: Context, account: Account, message: AccountCorrected) -> None:

@@ -47,7 +47,8 @@ class ListedChange(Shown):
     """A new role, a further DEA number, a new address or a correction of numbers that waits for a decision (rule 125).
 
     ``value`` is that role, number, address or correction. ``needs`` says what is missing before the approval. Only administrators
-    get corrections, ``warnings``, who started a change and why, and ``approver``: who can approve it.
+    get corrections, ``warnings``, who started a change and why, and ``approver``: who can approve it. For a new role,
+    they also get ``newer_data``: a sentence for each newer value of the account, which an approval keeps.
     """
 
     change_id: str
@@ -62,6 +63,7 @@ class ListedChange(Shown):
     started_by: str | None = None
     approver: Literal["reader", "another", "nobody"] | None = None
     reason: str | None = None
+    newer_data: tuple[str, ...] | None = None
 
 
 class SharedNumber(Shown):

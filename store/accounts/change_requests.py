@@ -9,7 +9,8 @@ from typing import Final, Literal
 
 from messages.account import AccountCorrected
 from messages.registration import Applicant
-from store.contract import Row, Transaction
+from store.accounts.suspensions import Change
+from store.contract import Row, Transaction, as_text
 from store.fields import read, run_with
 from store.paging import paged
 
@@ -70,6 +71,13 @@ async def all_open(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequenc
     """Yield all open requests, newest first, page by page."""
     async for rows in paged(tx, "change_requests.open", page=page, after={"after": ("mark", _PAST_ALL_ROWS)}):
         yield [from_row(row) for row in rows]
+
+
+async def load_history_since(tx: Transaction, request: ChangeRequest) -> list[Change]:
+    """Return the entries in the account's history from the time of a request on, newest first."""
+    asked_at = as_text(request.asked_at)
+    rows = await tx.rows("change_requests.history_since", account_id=request.account_id, asked_at=asked_at)
+    return [read(Change, row) for row in rows]
 
 
 async def confirm(tx: Transaction, request: ChangeRequest, *, now: datetime) -> None:

@@ -20,3 +20,8 @@ UPDATE change_requests SET confirmed_at = :confirmed_at WHERE change_id = :chang
 
 -- name: end
 UPDATE change_requests SET state = :state, ended_at = :ended_at WHERE change_id = :change_id
+
+-- name: history_since
+-- The account's history from the time of a request on, newest first.
+SELECT what, ground, actor, reason, changed_at FROM account_history
+WHERE account_id = :account_id AND changed_at >= :asked_at ORDER BY no DESC

@@ -2,6 +2,7 @@
 
 from messages.account import AccountChangeDecided, AccountCorrected, AccountDeactivated, AccountProfileChanged
 from messages.approval import ApprovalAgencyListReceived
+from messages.credential import CredentialChanged
 from tests.helpers.databases import change
 from tests.helpers.people import RESIDENT
 from tests.portal.people import ADMIN, ADMINISTRATOR, PRESCRIBER, made_up
@@ -204,3 +205,19 @@ async def test_the_account_page_ends_the_rows_about_agencies_and_shared_numbers(
     await staff.follow("Correct name")
     assert (await staff.press("Correct name", {"Last name": "Okafor", "Reason": "Married."})).title == "Robin Okafor"
     assert await nothing_waits(staff)
+
+
+async def test_the_pages_of_a_role_request_show_the_license_that_the_licensing_system_set(portal):
+    resident = await portal.person(RESIDENT, institution_dea_suffix="R12")
+    license_report = {"account_id": resident.id, "credential": "license", "status": "active"}
+    await portal.does(CredentialChanged, **license_report, number="1060606")
+    own = await portal.browser(resident)
+    await own.open("/account/role")
+    await own.press("Continue", {"New role": PRESCRIBER})
+    assert 'value="1060606"' in own.response.text
+    form = made_up().form
+    numbers = {"DEA number": form["dea_number"], "NPI": form["npi"], "CSP number": form["csp_number"]}
+    await own.press("Send request", numbers)
+    await portal.does(CredentialChanged, **license_report, number="1070707")
+    staff = await from_today(await portal.browser(await portal.person(ADMIN)), resident)
+    assert "License number 1070707 stays" in staff.text

@@ -12,6 +12,7 @@ from messages.account import AccountChangeWithdrawn, AccountDeaNumberRequested, 
 from messages.list import ListedRegistration
 from messages.lists.accounts import ListedAccount, ListedChange
 from messages.lists.programme import ListedProgramme, OfferedRole
+from messages.values.typed import plain_number
 from workers.portal import documents
 from workers.portal.fields import Choice, Field, Group, Hidden, Text
 from workers.portal.forms import Form
@@ -63,7 +64,10 @@ async def request_role(visit: Visit) -> Response:
     known = approved.model_dump() | {"phone": account.phone, "employer_name": account.facility}
     known["specialty"] = account.specialty
     known |= {f"{held.credential}_number": held.number for held in account.credentials if not held.is_further}
-    known |= {name: value for name in ("license_number", "csp_number") if (value := getattr(approved, name))}
+    for name in ("license_number", "csp_number"):
+        spelling = getattr(approved, name)
+        if spelling and plain_number(spelling) == known[name]:  # The account has its numbers without punctuation.
+            known[name] = spelling
     if "institution_dea_number" not in role.fields:  # the hospital's suffix does not belong to a number of one's own
         del known["institution_dea_suffix"]
     questions: list[Field | Group] = [

@@ -1,0 +1,90 @@
+"""Find the account data that is newer than a pending request, so that its approval does not overwrite it (rule 125)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from handlers.accounts.change_requests import describe
+from handlers.accounts.suspensions import CAUSES
+from handlers.context import Context
+from handlers.registration.amending import LABELS, NUMBER_FIELDS
+from messages.registration import Applicant
+from store.accounts import change_requests, credentials
+from store.accounts.change_requests import ChangeRequest
+from store.accounts.credentials import Kind, match_key
+from store.accounts.suspensions import Change
+
+_PROFILE_LABELS: Final = {"phone": "phone number", "facility": "workplace", "specialty": "specialty"}
+"""The profile fields that the approval of a new role sets."""
+
+
+@dataclass(frozen=True, slots=True)
+class NewerData:
+    """What an account keeps when its request for a new role is approved."""
+
+    numbers: Mapping[Kind, str]
+    """The account's current numbers, for the credentials whose number on the request is out of date."""
+    profile_fields: frozenset[str]
+    """The profile fields that the user changed after the request."""
+
+    def describe(self) -> list[str]:
+        """Return one sentence for each value that the account keeps, for administrators."""
+        sentences = []
+        for kind, number in self.numbers.items():
+            label = LABELS[NUMBER_FIELDS[kind]]
+            sentences.append(f"{label} {number} stays, because it is newer than the number on the request.")
+        for field in sorted(self.profile_fields):
+            sentences.append(f"The current {_PROFILE_LABELS[field]} stays, because it was changed after the request.")
+        return sentences
+
+
+async def find_newer_data(context: Context, request: ChangeRequest, approved_form: Applicant) -> NewerData:
+    """Compare a request for a new role with the account as it is now.
+
+    A number on the request is out of date if the licensing system has since given the account another one. It is also out
+    of date if it only repeats the approved form, although the account has had another number since that form was approved.
+    """
+    assert request.form is not None, "a request for a role has a form"
+    reassigned = await find_reassigned_credentials(context, request)
+    numbers: dict[Kind, str] = {}
+    for kind, field in NUMBER_FIELDS.items():
+        requested = getattr(request.form, field)
+        current = await credentials.number_of(context.tx, request.account_id, kind)
+        if requested is None or current is None or is_same_number(kind, requested, current):
+            continue
+        if kind in reassigned or is_same_number(kind, requested, getattr(approved_form, field)):
+            numbers[kind] = current
+    return NewerData(numbers, await _find_changed_profile_fields(context, request))
+
+
+async def find_reassigned_credentials(context: Context, request: ChangeRequest) -> set[Kind]:
+    """Return the credentials for which the licensing system gave the account another number after the request."""
+    changes = await _load_later_changes(context, request)
+    grounds = {change.ground for change in changes if change.what == "number"}
+    return {kind for kind, cause in CAUSES.items() if cause in grounds}
+
+
+def is_same_number(kind: Kind, number: str, other_number: str | None) -> bool:
+    """Return whether two spellings name the same credential."""
+    return other_number is not None and match_key(kind, number) == match_key(kind, other_number)
+
+
+async def _find_changed_profile_fields(context: Context, request: ChangeRequest) -> frozenset[str]:
+    fields: set[str] = set()
+    for change in await _load_later_changes(context, request):
+        if change.what == "profile" and change.reason:
+            fields.update(change.reason.split(", "))
+    return frozenset(fields & _PROFILE_LABELS.keys())
+
+
+async def _load_later_changes(context: Context, request: ChangeRequest) -> list[Change]:
+    """Return the account's history after the request's own entry, which also orders changes with the same timestamp."""
+    first_line = describe(request).partition("; ")[0]
+    later_changes = []
+    for change in await change_requests.load_history_since(context.tx, request):
+        if change.what == "change_asked" and (change.reason or "").startswith(first_line):
+            break
+        later_changes.append(change)
+    return later_changes
