@@ -69,7 +69,7 @@ class AboutDispenser(_OfRegister):
 class _Particulars(_OfRegister):
     """What the register says of a dispenser."""
 
-    refusals = codes("number_taken")
+    refusals = codes("number_taken", "own_contact")
 
     dea: OrBlank[Dea] = None
     npi: OrBlank[Npi] = None
@@ -142,6 +142,7 @@ class DispenserSenderContactSet(_OfRegister):
     """
 
     about = "sender"
+    refusals = codes("own_contact")
     sample = '{"sender": "gateway", "contact_email": "files@example.org"}'
 
     sender: ShortLine
@@ -159,7 +160,7 @@ class DispenserErrorsClosed(_OfRegister):
     """Records in error need no correction any more (rule 47). They stay out of all histories."""
 
     about = ""
-    refusals = codes(no_open_errors=("These errors are corrected or closed.", "There is nothing to do."))
+    refusals = codes("no_open_errors")
     sample = (
         '{"administrator": "admin@example.org", "errors": [{"file": 4711, "number": "AB1234563"}], '
         '"reason": "Called the pharmacy. The records were tests."}'
@@ -167,6 +168,21 @@ class DispenserErrorsClosed(_OfRegister):
 
     errors: Annotated[tuple[ErrorsOfFile, ...], Items(50, least=1)]
     reason: Prose
+
+
+class DispenserErrorDismissed(Message):
+    """A pharmacy's contact confirms that a rejected record was not dispensed, which closes its error (rule 47).
+
+    ``error_id`` comes from the list ``open_errors``. No stored record changes.
+    """
+
+    about = ""
+    rights = allow(contact="contact")
+    refusals = codes("account_not_active", "no_open_errors")
+    sample = '{"contact": "pharmacy@example.org", "error_id": 4711}'
+
+    contact: Email
+    error_id: Annotated[int, Field(ge=1, lt=1 << 62)]
 
 
 class DispenserExemptionDeclared(AboutDispenser):

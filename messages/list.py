@@ -321,8 +321,9 @@ class ListedRegistration(Shown):
 class Submission(Shown):
     """A file or list of records. ``report`` is a SubmissionReport, on the reader's pharmacies only (rule 47).
 
-    Only people get the last two fields, and only for a submission about one pharmacy. ``fill`` is for a contact's single
+    Only people get ``fill`` and ``zero_days``, and only for a submission about one pharmacy. ``fill`` is for a contact's single
     record, until a later report changes it. ``zero_days`` has the first and last day of each zero report.
+    ``entered_by`` is the address of the contact who sent it through a portal.
     """
 
     transaction: str
@@ -332,13 +333,15 @@ class Submission(Shown):
     report: dict[str, JsonValue]
     fill: OwnFill | None = None
     zero_days: tuple[tuple[Day, Day], ...] | None = None
+    entered_by: str | None = None
 
 
 class OpenError(Shown):
     """A record that is not stored yet (rule 47).
 
     The first five fields find its correction. They are empty if they were themselves wrong. Then any value fits.
-    Each of ``faults`` is a ReportedFault.
+    Each of ``faults`` is a ReportedFault. Only people get ``error_id``, for ``dispenser.error_dismissed``. With ``only``, they
+    also get ``stored_fills``: the active records that fit the five fields.
     """
 
     dispenser: str
@@ -351,6 +354,8 @@ class OpenError(Shown):
     reported_on: Day
     checks: tuple[str, ...]
     faults: tuple[dict[str, JsonValue], ...]
+    error_id: int | None = None
+    stored_fills: tuple[OwnFill, ...] | None = None
 
 
 class MissingDays(Shown):

@@ -8,6 +8,7 @@ from dataclasses import replace
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.dispensing.contact_changes import refuse_own_contact, track_contacts
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
 from messages.dispenser import (
@@ -37,8 +38,10 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     key = await _new_key(context) if known is None else known.dispenser
     submitters = tuple(dict.fromkeys((*message.submitters, *await publishers.added_for(context.tx, key))))
     dispenser = replace(_particulars(message, key, known), submitters=submitters)
-    await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
-    brings = await _finish(context, dispenser, known)
+    await refuse_own_contact(context, dispenser)
+    async with track_contacts(context, [key], administrator=message.administrator):
+        await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
+        brings = await _finish(context, dispenser, known)
     result: dict[str, JsonValue] = {"dispenser": key}
     if not submitters:
         result["warning"] = (
@@ -57,12 +60,15 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
         if holder.dispenser != known.dispenser:
             raise _taken(field)
     dispenser = _particulars(context.message, known.dispenser, known)
-    if context.message.reopens:
-        await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
-        await dispensers.cancel_closing(context.tx, known.dispenser)
-    else:
-        await dispensers.change(context.tx, dispenser, seq=context.seq)
-    return Done(brings=await _finish(context, dispenser, known))
+    await refuse_own_contact(context, dispenser)
+    async with track_contacts(context, [known.dispenser], administrator=context.message.administrator):
+        if context.message.reopens:
+            await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
+            await dispensers.cancel_closing(context.tx, known.dispenser)
+        else:
+            await dispensers.change(context.tx, dispenser, seq=context.seq)
+        brings = await _finish(context, dispenser, known)
+    return Done(brings=brings)
 
 
 def _numbers(message: DispenserRegistered | DispenserChanged) -> Mapping[str, str]:

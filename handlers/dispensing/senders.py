@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from handlers.context import Context, HandlerContext, Programme
+from handlers.dispensing.contact_changes import refuse_own_address
 from handlers.dispensing.dispensers import UNKNOWN
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
@@ -15,6 +16,7 @@ from messages.dispensation import (
     DispensationRecordSubmitted,
 )
 from messages.dispenser import DispenserSenderContactSet, DispenserSenderDecided
+from messages.message import normalise_address
 from store.dispensing import dispensers, publishers
 
 _WITH_RECORDS = frozenset(
@@ -57,6 +59,13 @@ async def _sender_decided(context: HandlerContext[DispenserSenderDecided]) -> Do
 
 @handles(DispenserSenderContactSet)
 async def _sender_contact_set(context: HandlerContext[DispenserSenderContactSet]) -> Done:
-    """Store the contact of a sender. It takes no report away from a pharmacy's contacts."""
-    await publishers.set_contact(context.tx, context.message.sender, context.message.contact_email)
+    """Store the contact of a sender, and notify the previous one. It takes no report away from a pharmacy's contacts."""
+    message = context.message
+    previous_address = await publishers.contact_of(context.tx, message.sender)
+    is_changed = normalise_address(previous_address or "") != normalise_address(message.contact_email or "")
+    if is_changed and message.contact_email:
+        await refuse_own_address(context, message.contact_email, field="contact_email")
+    await publishers.set_contact(context.tx, message.sender, message.contact_email)
+    if is_changed and previous_address:
+        context.notify("submission.sender_contact_removed", previous_address, {"login": message.sender})
     return DONE

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from datetime import date
 from typing import Final
 
@@ -14,15 +15,17 @@ from handlers.lists.reading import computed, newest_first, oldest_first, shown
 from handlers.lists.word_patterns import search_words
 from handlers.outcomes import Refuse
 from messages.list import ListRequested
-from messages.lists.dispensers import ErrorClosing, ListedDispenser, ListedSender, UncorrectedFile
+from messages.lists.dispensers import ErrorClosing, ListedContactChange, ListedDispenser, ListedSender, UncorrectedFile
 from messages.values.typed import plain_number
 from store.contract import Row, Value
+from store.dispensing import contact_changes, publishers, submissions
 from store.dispensing import dispensers as register
-from store.dispensing import publishers, submissions
 from store.dispensing.dispensers import Dispenser, OverdueDispenser
 from store.fields import count_with
 
 _CLOSINGS_MAX: Final = 20
+_CONTACT_CHANGES_MAX: Final = 100
+"""Contacts change a few times a year, so this covers decades and still fits on a page."""
 _BY_STATE: Final = {"late": "lists_dispensers.late", "errors": "lists_dispensers.errors"}
 
 
@@ -87,7 +90,13 @@ async def _dispenser(context: AnyContext, row: Row, known: Dispenser, duty: Over
         ],
         stops_reminders=stops_reminders,
         closings=[shown(ErrorClosing, closing) for closing in closings],
+        contact_changes=await _list_contact_changes(context, key) if context.message.only else (),
     )
+
+
+async def _list_contact_changes(context: AnyContext, dispenser_key: str) -> list[ListedContactChange]:
+    changes = await contact_changes.load_changes(context.tx, dispenser_key, limit=_CONTACT_CHANGES_MAX)
+    return [ListedContactChange(**asdict(change)) for change in changes]
 
 
 def _query_of_errors(asked: ListRequested) -> str:

@@ -13,6 +13,7 @@ from handlers.lists import owners
 from handlers.lists.reading import computed, newest_first, oldest_first, shown
 from messages.list import ListRequested, MissingDays, OpenError, Submission
 from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
+from messages.message import normalise_address
 from store.contract import Row
 from store.dispensing import dispensers
 from store.dispensing import submissions as stored
@@ -32,7 +33,10 @@ async def submissions(context: AnyContext, rows: Sequence[Row]) -> Sequence[Subm
         if numbers is not None:
             report, waiting = part_of_result(report, numbers), await stored.count_open(context.tx, row["seq"], numbers)
         fill, days = await _fill(context, row, report), await _zero_days(context, row, report)
-        found.append(shown(Submission, row, report=report, open_errors=waiting, fill=fill, zero_days=days))
+        entered_by = row["contact"] or None
+        found.append(
+            shown(Submission, row, report=report, open_errors=waiting, fill=fill, zero_days=days, entered_by=entered_by)
+        )
     return found
 
 
@@ -68,9 +72,36 @@ async def _with_own_numbers(context: AnyContext, rows: Sequence[Row]) -> Sequenc
 async def open_errors(context: AnyContext, rows: Sequence[Row]) -> Sequence[OpenError]:
     """One's own records that are not stored yet, and what is wrong with them."""
     reports = await stored.reports_on(context.tx, {row["seq"] for row in rows})
-    return [
-        shown(OpenError, row, checks=row["checks"].split(), faults=_faults(reports[row["seq"]], row)) for row in rows
-    ]
+    return [await _describe_error(context, row, reports[row["seq"]]) for row in rows]
+
+
+async def _describe_error(context: AnyContext, row: Row, report: Mapping[str, Any]) -> OpenError:
+    is_for_person = isinstance(context.message, ListRequested)
+    return shown(
+        OpenError,
+        row,
+        checks=row["checks"].split(),
+        faults=_faults(report, row),
+        error_id=row["mark"] if is_for_person else None,
+        stored_fills=await _list_stored_fills(context, row) if is_for_person and context.message.only else None,
+    )
+
+
+async def _list_stored_fills(context: AnyContext, error: Row) -> list[OwnFill]:
+    """Return the active records that a rejected record may have been meant to revise, if the pharmacy is the reader's."""
+    (address,) = await owners.contact(context)
+    dispenser = await dispensers.get(context.tx, error["dispenser"])
+    if dispenser is None or address not in map(normalise_address, dispenser.contacts):
+        return []
+    rows = await context.tx.rows(
+        "dismissed_errors.stored_fills",
+        dispenser=error["dispenser"],
+        prescription_number=error["prescription_number"],
+        filled_on=error["filled_on"],
+        fill_number=error["fill_number"],
+        partial_fill=error["partial_fill"],
+    )
+    return [shown(OwnFill, row, is_active=True) for row in rows]
 
 
 def _faults(report: Mapping[str, Any], row: Row) -> Sequence[Mapping[str, Any]]:

@@ -15,7 +15,7 @@ class ListedExemption(Shown):
 
 
 class ErrorClosing(Shown):
-    """Open errors that an administrator closed without a correction (rule 47)."""
+    """Open errors that were closed without a correction (rule 47). ``administrator`` may also be a pharmacy's contact."""
 
     errors: int
     administrator: str
@@ -23,11 +23,20 @@ class ErrorClosing(Shown):
     closed_at: Moment
 
 
+class ListedContactChange(Shown):
+    """A change of a dispenser's contacts (rule 61). ``changed_by`` is the administrator, or else the broker user."""
+
+    added: tuple[str, ...]
+    removed: tuple[str, ...]
+    changed_by: str
+    changed_at: Moment
+
+
 class ListedDispenser(Shown):
     """A registered dispenser. ``number`` names it in messages. The first of ``contacts`` is its ``contact_email``.
 
     It owes no report for the days up to ``covered_to``. While it is late, it has ``missing_from`` and ``days_overdue``, which
-    counts business days. The latest ``closings`` are there with ``only``.
+    counts business days. The latest ``closings`` and ``contact_changes`` are there with ``only``.
     """
 
     number: str
@@ -49,6 +58,7 @@ class ListedDispenser(Shown):
     closed_on: Day | None = None
     stops_reminders: bool
     closings: tuple[ErrorClosing, ...] = ()
+    contact_changes: tuple[ListedContactChange, ...] = ()
 
 
 class UncorrectedFile(Shown):

@@ -31,6 +31,7 @@ from messages.approval import ApprovalAdministratorDecided, ApprovalSupervisorDe
 from messages.credential import CredentialRosterReceived, CspHolder
 from messages.delegate import DelegateDecided, DelegateLinked
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
+from messages.dispenser import DispenserSenderContactSet
 from messages.history import HistoryRequestDecided
 from messages.import_ import ImportAccounts, ImportInvitations
 from messages.registration import RegistrationInformationSupplied, RegistrationVerificationRequested
@@ -279,6 +280,9 @@ async def _new_contact(bench: Bench) -> None:
     content = file("FORM", dispensing("1"))
     from_form = DispensationFileUploaded(contact="jo@example.org", content=content, is_from_form=True)
     assert isinstance(await bench.send(from_form, sender="gateway"), Done)
+    assert isinstance(await register(bench, further_contacts=()), Done)
+    for address in ("files@example.org", None):
+        assert isinstance(await bench.send(DispenserSenderContactSet(sender="gateway", contact_email=address)), Done)
 
 
 async def _career(bench: Bench) -> None:

@@ -48,7 +48,7 @@ async def test_each_contact_gets_every_e_mail_once(bench):
     await register(bench, submitters=("new",))
     assert bench.sent == []
     await bench.send(changed(further_contacts=(SECOND, SECOND.lower(), FIRST.upper())))
-    assert bench.sent == [("submission.new_contact", SECOND)]
+    assert bench.sent == [("submission.new_contact", SECOND), ("submission.contacts_changed", FIRST)]
     await register(bench, submitters=("new",))  # as a released sender does
     await hand_in(bench, b"no such file", sender="new")
     assert told(bench, "failed") == [FIRST, SECOND]

@@ -150,3 +150,12 @@ async def test_a_zero_report_covers_its_days_once(office):
 def test_a_zero_report_has_one_to_366_days(to_on):
     with pytest.raises(ValidationError, match="to_on"):
         DispensationZeroReported(dispenser="AB1234563", from_on=date(2025, 1, 1), to_on=to_on)
+
+
+async def test_an_open_error_names_the_stored_fills_that_it_fits(office):
+    await upload(office, ANN, file("T1", dispensing("7"), dispensing("8", DSP06="1", DSP04="1")))
+    await upload(office, ANN, file("T2", dispensing("7", "01", **NO_QUANTITY), dispensing("8", **NO_QUANTITY)))
+    for prescription_number, fill_count in (("7", 1), ("8", 0)):
+        (error,) = (await read(office, "open_errors", address=ANN, only=prescription_number)).items
+        assert len(error.stored_fills) == fill_count
+    assert [submission.entered_by for submission in await listed(office, "submissions", ANN)] == [ANN.lower()] * 2

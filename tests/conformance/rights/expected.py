@@ -94,6 +94,7 @@ KINDS = {
     "dispensation.zero_reported": BY_CONTACT,
     "dispenser.changed": BY_ADMINISTRATOR,
     "dispenser.closed": BY_ADMINISTRATOR,
+    "dispenser.error_dismissed": BY_CONTACT,
     "dispenser.errors_closed": BY_ADMINISTRATOR,
     "dispenser.exemption_declared": BY_ADMINISTRATOR,
     "dispenser.exemption_ended": BY_ADMINISTRATOR,

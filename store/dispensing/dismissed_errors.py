@@ -1,0 +1,47 @@
+"""Close the error of a rejected record that was never dispensed (rule 47)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from store.contract import Transaction, as_text
+from store.fields import read_one
+
+_REASON: Final = "The pharmacy confirmed that the prescription was not dispensed."
+
+
+@dataclass(frozen=True, slots=True)
+class RejectedRecord:
+    """A record with an open error."""
+
+    error_id: int
+    """The ID of the error."""
+    seq: int
+    """The message in which the record arrived."""
+    dispenser: str
+    """The pharmacy's number as the file had it. It is empty if it was itself invalid."""
+
+
+async def load_rejected_record(tx: Transaction, error_id: int) -> RejectedRecord | None:
+    """Return the record of an error, or None if that error is not open."""
+    return await read_one(tx, RejectedRecord, "dismissed_errors.open_error", error_id=error_id)
+
+
+async def close_error(
+    tx: Transaction, record: RejectedRecord, *, pharmacy_number: str, contact: str, now: datetime
+) -> bool:
+    """Close the error of a record, and keep who did so. Return False if another transaction closed it first."""
+    if not await tx.run("dismissed_errors.close", error_id=record.error_id, closed_at=as_text(now)):
+        return False
+    await tx.run(
+        "submissions.insert_closing",
+        seq=record.seq,
+        dispenser=pharmacy_number,
+        errors=1,
+        administrator=contact,
+        reason=_REASON,
+        closed_at=as_text(now),
+    )
+    return True
