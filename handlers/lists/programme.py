@@ -28,6 +28,7 @@ async def programme(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedPro
         terms_version=None if current is None else current.version,
         time_zone=policy.time_zone,
         veterinarian_report_days=policy.veterinarian_report_days,
+        state=policy.state,
     )
     return [described]
 

@@ -42,7 +42,10 @@ class Office(Shown):
 
 
 class ListedProgramme(Shown):
-    """The program as its settings describe it. ``terms_version`` is missing while no terms are in force."""
+    """The program as its settings describe it. ``terms_version`` is missing while no terms are in force.
+
+    ``state`` is the postal code of the program's state, such as CT.
+    """
 
     office: Office | None = None
     roles: tuple[OfferedRole, ...]
@@ -50,3 +53,4 @@ class ListedProgramme(Shown):
     terms_version: str | None = None
     time_zone: str
     veterinarian_report_days: int | None = None
+    state: str | None = None

@@ -172,3 +172,27 @@ async def test_only_a_known_sender_is_allowed(portal, admin):
     assert (await submit(portal, own, own.record("1"))).status == "accepted"
     for path in ("AB0000000", "%C3%A9/change", "senders/nobody", "senders/", "files/%C3%A9"):
         assert (await browser.open(f"/admin/pharmacies/{path}")).status == 404
+
+
+async def test_a_change_of_contacts_is_shown_and_never_adds_the_administrator(portal, admin):
+    own = await pharmacy(portal)
+    browser = await (await portal.browser(admin)).open(f"/admin/pharmacies/{own.dea}/change")
+    await browser.press("Save changes", {"Further contacts": admin.email})
+    assert "your own address" in browser.error_at("Further contacts")
+    await browser.press("Save changes", {"E-mail address": "new@example.org", "Further contacts": ""})
+    assert f"By {admin.email} Added: new@example.org Removed: {own.email}" in browser.text
+    assert "no longer a contact" in (await portal.mail(own.email, "submission.contacts_changed")).text
+
+
+async def test_a_form_that_was_opened_earlier_does_not_bring_back_a_removed_contact(portal, admin):
+    own = await pharmacy(portal)
+    path = f"/admin/pharmacies/{own.dea}/change"
+    earlier_tab = await (await portal.browser(admin)).open(path)
+    later_tab = await (await portal.browser(admin)).open(path)
+    click = later_tab.filled("Save changes", {"E-mail address": "new@example.org"})
+    for _ in range(2):
+        assert (await later_tab.send(click)).errors == []
+    await earlier_tab.press("Save changes", {"Phone number": "860-555-0199"})
+    assert "contacts were changed" in earlier_tab.errors[0]
+    await earlier_tab.press("Save changes")
+    assert "Contacts new@example.org 860-555-0199" in earlier_tab.text

@@ -10,8 +10,8 @@ from messages.account import AccountTermsPublished
 from messages.dispensation import DispensationZeroReported
 from messages.dispenser import DispenserRegistered
 from store.dispensing import drugs
-from tests.portal.patients import asking
-from tests.portal.people import ADMINISTRATOR
+from tests.portal.patients import BORN_ON, asking
+from tests.portal.people import ADMIN, ADMINISTRATOR
 from tests.portal.pharmacies import dogs_tramadol, pharmacy, reported
 from workers.portal.wording import day
 
@@ -83,12 +83,13 @@ async def test_a_dogs_fill_is_in_its_history_and_not_in_the_owners(portal, pract
 
 
 async def test_a_persons_name_arrives_whole_and_the_next_fill_keeps_only_the_prescriber(practice):
-    person = {"The patient is": "A person", "Animal's name": "", "First name": "Zoë^", "Last name": "A*B~C\\D\nÑ"}
+    person = {"The patient is": "A person", "Animal's name": ""}
+    person |= {"Owner's first name": "Zoë^", "Owner's last name": "A*B~C\\D\nÑ"}  # Only a script changes the labels.
     page = await practice.enter(person)
     assert practice.stored("patient_first_name, patient_last_name, species") == [("Zoë^", "A*B~C\\D Ñ", "01")]
     await page.press("Add another")
     assert page.value("DEA number") == practice.vet.form["dea_number"]
-    assert (page.value("Last name"), page.value("Prescription number"), page.errors) == ("", "", [])
+    assert (page.value("Owner's last name"), page.value("Prescription number"), page.errors) == ("", "", [])
 
 
 async def test_a_fill_that_could_not_be_sent_comes_back_with_its_answers(portal, practice):
@@ -98,7 +99,7 @@ async def test_a_fill_that_could_not_be_sent_comes_back_with_its_answers(portal,
     )
     assert "not sent" in (await browser.press(ENTER, practice.answers)).text
     await browser.press("Accept", {"I have read": True})
-    assert (browser.value("Last name"), practice.stored()) == (practice.answers["Last name"], [])
+    assert (browser.value("Owner's last name"), practice.stored()) == ("Larch", [])
     assert (await browser.press(ENTER)).title == STORED
 
 
@@ -113,7 +114,7 @@ async def test_each_form_of_an_ndc_is_read_and_none_is_guessed(practice):
 
 async def test_each_fault_is_at_its_field_and_leaves_nothing_behind(portal, practice):
     wrong = {
-        "Date of birth": portal.today + timedelta(days=1),
+        "Owner's date of birth": portal.today + timedelta(days=1),
         "Quantity": "thirty",
         "Days' supply": "0",
         "Refills allowed": "x",
@@ -126,7 +127,7 @@ async def test_each_fault_is_at_its_field_and_leaves_nothing_behind(portal, prac
     assert page.value("Quantity") == "thirty"
     assert "animal's name" in (await practice.enter({"The patient is": "A person"})).error_at("The patient is")
     assert (await practice.enter({"Animal's name": ""})).error_at("Animal's name")
-    assert (await practice.enter({"First name": "Zero", "Last name": "Report"})).errors
+    assert (await practice.enter({"Owner's first name": "Zero", "Owner's last name": "Report"})).errors
     for table in ("dispensations", "open_errors", "submissions"):
         assert portal.counted.number(f"SELECT count(*) FROM {table}") == 0
     assert not [mail for mail in await portal.mails(practice.vet.email) if mail.notice.startswith("submission")]
@@ -209,7 +210,7 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     await page.press("Send the report", {"Report file": file})
     await page.open("/reports")
     await page.press("Enter it in the form for prescription 7001")
-    assert (page.value("Prescription number"), page.value("Last name")) == ("7001", "")
+    assert (page.value("Prescription number"), page.value("Owner's last name")) == ("7001", "")
     assert "7001" not in str(page.response.url)
     rest = {
         label: text for label, text in practice.answers.items() if label not in ("Prescription number", "Date filled")
@@ -217,7 +218,7 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     assert (await page.press(ENTER, rest)).title == STORED
     await page.open("/reports")
     await page.press("It was not dispensed for prescription 7002")
-    await page.press(WITHDRAW, {"Reported quantity": "30"})
+    await page.press("Close the error")
     assert ("No record waits for a correction" in page.text, page.errors) == (True, [])
 
 
@@ -353,7 +354,7 @@ async def test_each_way_in_leads_to_reporting_without_an_account(portal):
 
 
 async def test_an_empty_form_asks_in_plain_words(practice):
-    page = await (await practice.browser.open("/reports/fill")).press(ENTER)
+    page = await (await practice.browser.open("/reports/fill")).press(ENTER, {"The patient is": []})
     assert page.error_at("The patient is") == "Choose whether the patient is a person or an animal."
     assert "If you cannot make one, call" in page.text
     assert (
@@ -361,3 +362,135 @@ async def test_an_empty_form_asks_in_plain_words(practice):
         .error_at("DEA number")
         .startswith("Enter the prescriber's DEA number.")
     )
+
+
+def chosen_species(page):
+    options = [field for field in page.main.all("input") if field.get("name") == "PAT20"]
+    return [option.get("value") for option in options if "checked" in option.attributes]
+
+
+async def test_a_veterinarians_form_starts_with_what_is_known(practice):
+    page = await practice.browser.open("/reports/fill")
+    assert chosen_species(page) == ["02"]
+    assert page.value("State") == "CT"
+    assert page.value("Prescriber's last name") == practice.vet.form["last_name"]
+    assert page.value("DEA number") == practice.vet.form["dea_number"]
+    known = ("The patient is", "Prescriber's first name", "Prescriber's last name", "DEA number")
+    remaining = {label: answer for label, answer in practice.answers.items() if label not in known}
+    assert (await page.press(ENTER, remaining)).title == STORED
+
+
+@pytest.mark.parametrize(("role", "is_prescriber"), [("Pharmacist", False), ("Dentist", True)])
+async def test_only_a_prescriber_is_filled_in_as_the_prescriber(portal, role, is_prescriber):
+    user = await portal.person(role)
+    await pharmacy(portal, email=user.email)
+    page = await (await portal.browser(user)).open("/reports/fill")
+    assert chosen_species(page) == []
+    assert "Owner's last name" not in page.text
+    assert page.value("Prescriber's last name") == (user.form["last_name"] if is_prescriber else "")
+    assert page.value("DEA number") == (user.form["dea_number"] if is_prescriber else "")
+
+
+@pytest.mark.parametrize(
+    ("address", "printed"),
+    [
+        ({"ZIP code": "06103-1234"}, "Hartford, CT 06103-1234"),
+        ({"State": "Rhode Island", "ZIP code": "029031234"}, "Hartford, RI 02903-1234"),
+        ({"State": "Outside the US", "ZIP code": "", "Country": "Canada"}, "1 Elm Street, Hartford"),
+    ],
+)
+async def test_the_state_comes_from_a_list_and_the_report_prints_the_address(portal, practice, address, printed):
+    page = await practice.enter(address)
+    assert page.title == STORED
+    assert "Please note" not in page.text
+    search = {"Owner's first name": "Jo", "Owner's last name": "Larch", "Owner's date of birth": BORN_ON}
+    search |= {label: answer for label, answer in asking("Jo", "Larch").items() if "current" in label}
+    report = await history(portal, practice.vet, search)
+    assert printed in report
+    assert "abroad" not in report.casefold()
+
+
+async def test_a_country_and_a_state_must_agree(practice):
+    assert "Outside the US" in (await practice.enter({"Country": "Canada"})).error_at("Country")
+    assert (await practice.enter({"State": "Outside the US"})).error_at("Country")
+    assert practice.stored() == []
+
+
+async def test_each_entry_names_who_entered_it_to_every_contact(portal, practice):
+    colleague = await portal.person("Pharmacist")
+    await portal.does(
+        DispenserRegistered,
+        dea=practice.vet.form["dea_number"],
+        name="Elm Animal Clinic",
+        dispenser_kind="veterinarian",
+        contact_email=practice.vet.email,
+        further_contacts=[colleague.email],
+        submitters=["portal"],
+    )
+    await practice.enter()
+    await Practice(portal, practice.vet, await portal.browser(colleague)).withdraw()
+    page = await practice.browser.open("/reports")
+    assert page.text.index(f"entered by {colleague.email}") < page.text.index(f"entered by {practice.vet.email}")
+    assert f"by {practice.vet.email}" in (await portal.mail(colleague.email, "Your fill is stored")).text
+    assert f"by {colleague.email}" in (await portal.mail(practice.vet.email, "Your fill is withdrawn")).text
+
+
+async def upload_records(page, own, transaction, *records):
+    await page.open("/reports/new")
+    await page.press("Send the report", {"Report file": own.file(transaction, *records)})
+    await page.open("/reports")
+
+
+@pytest.mark.parametrize("fault", [{"DSP09": "none"}, {"DSP05": "20269999"}])
+async def test_an_error_of_a_fill_that_was_not_dispensed_closes_with_one_confirmation(portal, practice, fault):
+    own = await pharmacy(portal, email=practice.vet.email)
+    page = practice.browser
+    await upload_records(page, own, "1", own.record("8006", **fault), own.record("8007", **fault))
+    mail_count = len(await portal.mails(own.email))
+    await page.press("It was not dispensed for prescription 8006")
+    assert "accepted record" not in page.text
+    click = page.filled("Close the error")
+    for _ in range(2):
+        assert "This error is closed." in (await page.send(click)).text
+    assert "for prescription 8006" not in page.text
+    assert "for prescription 8007" in page.text
+    assert len(await portal.mails(own.email)) == mail_count
+    assert portal.counted.number("SELECT count(*) FROM submissions") == 1
+    assert portal.counted.number("SELECT count(*) FROM dispensations") == 0
+    office = await (await portal.browser(await portal.person(ADMIN))).open(f"/admin/pharmacies/{own.dea}")
+    assert f"was not dispensed. {own.email}" in office.text
+
+
+async def test_a_rejected_revision_that_was_not_dispensed_offers_to_void_the_stored_fill(portal, practice):
+    own = await pharmacy(portal, email=practice.vet.email)
+    page = practice.browser
+    await upload_records(page, own, "1", own.record("8006"))
+    await upload_records(page, own, "2", own.record("8006", "01", DSP09="none"))
+    await page.press("It was not dispensed")
+    await page.press("Withdraw the accepted record")
+    assert (await page.press(WITHDRAW)).title == WITHDRAWN
+    assert practice.stored() == []
+    assert "No record waits for a correction" in (await page.open("/reports")).text
+
+
+@pytest.mark.parametrize(("kind", "dea"), [("Veterinarian", "AB1234563"), ("Other prescriber", "")])
+async def test_a_request_to_be_registered_fills_in_the_administrators_form(portal, kind, dea):
+    requester = await (await portal.browser()).open("/reports/register")
+    answers = {
+        "Name of the pharmacy": "Elm & Oak Clinic",
+        "Kind of dispenser": kind,
+        "DEA number": dea,
+        "Your name": "Ann Elm",
+        "Phone number": "860-555-0100",
+        "E-mail address": "ann@elm.example.org",
+    }
+    await requester.press("Ask to be registered", answers)
+    office = await (await portal.browser(await portal.person(ADMIN))).open("/admin/tickets")
+    ticket_link = next(link for link in office.main.all("a") if link.get("href").startswith("/admin/tickets/"))
+    await office.open(ticket_link.get("href"))
+    await office.follow("Add a pharmacy or practice")
+    assert office.value("DEA number") == dea
+    await office.press("Add pharmacy", {"NPI": "1234567893"})
+    assert office.title == "Elm & Oak Clinic"
+    for answer in ("Veterinarian" if dea else "Dispensing doctor", "ann@elm.example.org", "860-555-0100"):
+        assert answer in office.text

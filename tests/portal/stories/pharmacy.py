@@ -101,3 +101,22 @@ async def test_a_veterinarian_with_only_the_address_enters_corrects_and_withdraw
     await expect(heading).to_have_text("We withdrew the fill")
     for outcome in ("stored", "corrected", "withdrawn"):
         await site.mail(own.email, f"Your fill is {outcome}")
+
+
+async def test_the_form_for_one_fill_asks_only_what_applies(site):
+    page = await entered(site, await pharmacy(site))
+    await page.goto("/reports/fill")
+    await expect(page.get_by_label("Animal's name")).to_be_hidden()
+    await expect(page.get_by_label("Country")).to_be_hidden()
+    await expect(page.get_by_label("Partial fill number")).to_be_hidden()
+    await check(page)
+
+    await fill(page, {"The patient is": "An animal", "Animal's name": "Rex", "State": "Outside the US"})
+    await expect(page.get_by_label("Owner's last name")).to_be_visible()
+    await expect(page.get_by_label("Country")).to_be_visible()
+    await expect(page.get_by_label("Medicare")).to_be_hidden()
+
+    await fill(page, {"The patient is": "A person"})
+    await expect(page.get_by_label("Last name", exact=True)).to_be_visible()
+    await expect(page.get_by_label("Medicare")).to_be_visible()
+    await expect(page.get_by_label("Animal's name")).to_be_visible()  # It still has an answer.

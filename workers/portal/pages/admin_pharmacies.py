@@ -19,11 +19,13 @@ from messages.dispenser import (
     DispenserExemptionEnded,
     DispenserRegistered,
 )
+from messages.list import ListedTicket
 from messages.lists.dispensers import ListedDispenser, ListedSender, UncorrectedFile
-from messages.message import Email
+from messages.message import Email, normalise_address
 from workers.portal import wording
-from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Mistake, Text
+from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Hidden, Mistake, Text
 from workers.portal.forms import Form
+from workers.portal.pages.dispenser_request import read_registration_request
 from workers.portal.pasted import addresses_in
 from workers.portal.posted import Posted
 from workers.portal.routing import page
@@ -143,7 +145,7 @@ async def find_pharmacies(visit: Visit) -> Response:
 
 @page("/admin/pharmacies/new", "administer")
 async def add_pharmacy(visit: Visit) -> Response:
-    """Register a dispenser. With the number of refused records, the form has that number and their senders."""
+    """Register a dispenser. The form starts with the answers in a ticket, or the number and senders of refused records."""
     number = visit.request.query_params.get("number", "")
     refused = [file for file in await _files_of(visit, number) if file.dispenser is None]
     waiting = [file.sender for file in refused]
@@ -158,14 +160,24 @@ async def add_pharmacy(visit: Visit) -> Response:
         is_multiple=True,
         is_optional=True,
     )
-    initial = {"facility": "none", "submitters": waiting, _FIELD_BY_LENGTH.get(len(number), ""): number}
+    initial: dict[str, Any] = {"facility": "none", "submitters": waiting, _FIELD_BY_LENGTH.get(len(number), ""): number}
+    ticket = None
+    if ticket_number := visit.request.query_params.get("ticket"):
+        ticket = await visit.read_one("open_tickets", ListedTicket, ticket_number, acting="staff")
+        initial |= read_registration_request(ticket)
     form = Form(visit, *_PARTICULARS, *([senders] if options else []), button="Add pharmacy", initial=initial)
     submitters = [portal, *(form.values.get("submitters") or ())]
     if answer := await form.send(DispenserRegistered, **_checked_particulars(form), submitters=submitters, is_new=True):
         notice = "It is registered. Each contact gets an e-mail on how to report."
         return visit.redirect(f"/admin/pharmacies/{(answer.result or {})['dispenser']}", notice)
     return visit.render(
-        "dispensers/new.html", "Add a pharmacy or practice", form=form, refused=refused, number=number, back=_BACK
+        "dispensers/new.html",
+        "Add a pharmacy or practice",
+        form=form,
+        refused=refused,
+        number=number,
+        ticket=ticket,
+        back=_BACK,
     )
 
 
@@ -205,13 +217,37 @@ async def change_pharmacy(visit: Visit) -> Response:
         "contact_email": first,
         "further_contacts": further,
         "reopens": "reopens" in visit.request.query_params,
+        "shown_contacts": _join_addresses(pharmacy.contacts),
     }
-    form = Form(visit, *reopens, *_PARTICULARS, button="Save changes", initial=initial)
+    shown_contacts = Hidden("shown_contacts", is_optional=True, is_sent=False)
+    form = Form(visit, *reopens, *_PARTICULARS, shown_contacts, button="Save changes", initial=initial)
+    if form.is_posted and _has_outdated_contacts(form, pharmacy):
+        form.fail(
+            "The contacts were changed after you opened this page. It now shows them. Check them, and save again."
+        )
+        form.show(
+            form.values | {name: initial[name] for name in ("contact_email", "further_contacts", "shown_contacts")}
+        )
     if await form.send(DispenserChanged, **_checked_particulars(form), dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         changed = await visit.read_one("dispensers", ListedDispenser, number)
         return _done(visit, changed, "The changes are saved. A new contact gets an e-mail on how to report.")
-    return _ask(visit, pharmacy, form, "Change details", "Who may send its reports stays as it is.")
+    advice = "If you change the contacts, we email all previous contacts. Who may send its reports stays as it is."
+    return _ask(visit, pharmacy, form, "Change details", advice)
+
+
+def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:
+    """Return whether saving the form would undo a change of the contacts that was made after it was opened."""
+    current = _join_addresses(pharmacy.contacts)
+    shown = form.values["shown_contacts"] or ""
+    further_contacts = form.values["further_contacts"] or ()
+    entered = _join_addresses([form.values["contact_email"] or "", *further_contacts])
+    return current not in (shown, entered)
+
+
+def _join_addresses(addresses: Sequence[str]) -> str:
+    """Return a text that is equal for equal sets of addresses."""
+    return " ".join(sorted({normalise_address(address) for address in addresses}))
 
 
 @page("/admin/pharmacies/{number}/exempt", "administer")

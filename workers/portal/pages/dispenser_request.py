@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from starlette.responses import Response
 
+from messages.list import ListedTicket
 from messages.results import NewTicket
 from messages.ticket import TicketOpened
 from messages.values.identifiers import dea_is_valid
@@ -15,7 +17,16 @@ from workers.portal.forms import Form
 from workers.portal.routing import page
 from workers.portal.visit import Visit, result_of
 
-_KINDS: Final = {kind: kind for kind in ("Pharmacy", "Veterinarian", "Other prescriber who dispenses")}
+_DISPENSER_KINDS: Final = {
+    "Pharmacy": "pharmacy",
+    "Veterinarian": "veterinarian",
+    "Other prescriber who dispenses": "practitioner",
+}
+_KINDS: Final = {label: label for label in _DISPENSER_KINDS}
+_DESCRIPTION: Final = re.compile(
+    r"Please register (?P<name>.+) for reporting, with me as its contact\.\nKind: (?P<kind>.+)\nDEA number: (?P<dea>.+)"
+)
+"""Reads the description that the form below writes. Stored tickets have this wording, so it must keep matching them."""
 
 
 @page("/reports/register", "anyone")
@@ -56,3 +67,13 @@ async def ask_to_be_registered(visit: Visit) -> Response:
     return visit.render(
         "form.html", "Ask to be registered", form=form, lead=lead, back=("How to report", "/reports/how")
     )
+
+
+def read_registration_request(ticket: ListedTicket) -> dict[str, str | None]:
+    """Return a ticket's answers by the fields of ``dispenser.registered``. Any other ticket gives only its requester."""
+    answers = {"contact_email": ticket.requester_email, "contact_phone": ticket.requester_phone}
+    if description := _DESCRIPTION.fullmatch(ticket.description):
+        answers["name"] = description["name"]
+        answers["dispenser_kind"] = _DISPENSER_KINDS.get(description["kind"])
+        answers["dea"] = None if description["dea"] == "none" else description["dea"]
+    return answers

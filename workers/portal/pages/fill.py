@@ -25,16 +25,14 @@ from messages.results import ReportedFault, SubmissionReport
 from workers.portal.fields import Choice, Date, Field, Group, Hidden
 from workers.portal.fill_file import FIRST_RECORD_LINE, KEY, ndc_of, records_of, write_file
 from workers.portal.forms import Form
-from workers.portal.pages.fill_questions import KEPT, PRESCRIBER, REPORTED, fill_groups, reported_group
+from workers.portal.pages.fill_defaults import load_default_answers
+from workers.portal.pages.fill_questions import ABROAD, KEPT, PRESCRIBER, REPORTED, fill_groups, reported_group
 from workers.portal.routing import page
 from workers.portal.visit import Visit, result_of
 
 _BACK: Final = ("Dispensing reports", "/reports")
 _CARRIED: Final = "carried"
 """The name of a posted form that only fills in this page's form."""
-_ERROR_CLOSED: Final = "We found no such stored fill. “Records to correct” now shows what is left to do."
-_OF_ERROR: Final = "is_of_error"
-"""Marks the withdrawal of an open error, which is expected to find no stored fill."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,9 +70,8 @@ async def fill(visit: Visit) -> Response:
     if "pharmacy" not in visit.user.rights:
         return visit.redirect("/reports/how")
     pharmacies = [row for row in (await visit.read_list("pharmacies")).items if isinstance(row, OwnPharmacy)]
-    form = _form(visit, state, [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender])
-    if form.values.get("PAT23") and form.values["PAT20"] not in (ANIMAL, None):
-        form.fail("Choose “An animal”, or remove the animal's name.", "PAT20")
+    form = await _build_form(visit, state, [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender])
+    _check_patient(form)
     if form.is_valid and state == "correct":
         form.values |= {name: form.values[name] or form.values[REPORTED + name] for name in KEPT}
     faults: Sequence[ReportedFault] = ()
@@ -82,8 +79,6 @@ async def fill(visit: Visit) -> Response:
         faults = report.faults
         if _has_taken_effect(report):
             return await _done(visit, form, state, faults)
-        if form.values.get(_OF_ERROR) and report.verdict == "accepted":
-            return visit.redirect("/reports", _ERROR_CLOSED)
         _show_faults(form, report, state)
     if form.is_unanswered:
         visit.status = 202
@@ -106,7 +101,7 @@ def answers_of_error(error: OpenError) -> dict[str, str]:
     answers = {"dispenser": error.dispenser, "DSP02": error.prescription_number, "DSP06": error.fill_number}
     answers["DSP13"] = error.partial_fill.lstrip("0")
     answers |= zip(("DSP05-year", "DSP05-month", "DSP05-day"), error.filled_on.split("-"), strict=False)
-    return _with_reported(answers | {_OF_ERROR: "yes"})
+    return _with_reported(answers | {"error_id": str(error.error_id or "")})
 
 
 def answers_of_fill(fill: OwnFill) -> dict[str, str]:
@@ -121,36 +116,62 @@ def answers_of_fill(fill: OwnFill) -> dict[str, str]:
     return {"dispenser": fill.dispenser, "DSP09": fill.quantity} | {REPORTED + name: str(key[name]) for name in key}
 
 
-def _form(visit: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
+async def _build_form(visit: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
+    """Return the form with what the user sent, or else with the answers that are already known."""
+    submitted = visit.posted if visit.posted.get("_form") == "form" else visit.unsent
+    is_submitted = submitted.get("_form") == "form"
+    answers = dict(submitted.texts) if is_submitted else await _load_initial_answers(visit, state, pharmacies)
+    parts = _list_questions(state, pharmacies, answers)
+    form = Form(visit, *map(_unsent, parts), button=_TASKS[state].button, is_dangerous=state == "withdraw")
+    if not is_submitted:
+        form.typed = ImmutableMultiDict(answers)
+    return form
+
+
+async def _load_initial_answers(visit: Visit, state: str, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
+    answers = {"DSP06" if state == "new" else f"{REPORTED}DSP06": "0"}
+    if state != "withdraw" and pharmacies:
+        answers |= await load_default_answers(visit, pharmacies)
+    if visit.posted.get("_form") == _CARRIED:
+        answers |= dict(visit.posted.texts)
+    if len(pharmacies) == 1:
+        answers["dispenser"] = pharmacies[0].dispenser
+    return answers
+
+
+def _list_questions(state: str, pharmacies: Sequence[OwnPharmacy], answers: Mapping[str, str]) -> list[Field | Group]:
     options = {pharmacy.dispenser: f"{pharmacy.name} ({pharmacy.dispenser})" for pharmacy in pharmacies}
     parts: list[Field | Group] = [
         Hidden("dispenser") if len(options) == 1 else Choice("dispenser", "Dispensed at", options=options)
     ]
     if state != "new":
         parts.append(reported_group("The fill as you reported it"))
-    if state == "withdraw":
-        parts.append(Hidden(_OF_ERROR, is_optional=True))
-    else:
-        parts += fill_groups(visit.posted.texts, is_correction=state == "correct")
-    form = Form(visit, *map(_unsent, parts), button=_TASKS[state].button, is_dangerous=state == "withdraw")
-    if not (form.is_posted or form.errors):  # with an error, it shows a fill that could not be sent
-        initial = {"DSP04": "0", "DSP06" if state == "new" else f"{REPORTED}DSP06": "0"}
-        carried = dict(visit.posted.texts) if visit.posted.get("_form") == _CARRIED else {}
-        only = {"dispenser": next(iter(options))} if len(options) == 1 else {}
-        form.typed = ImmutableMultiDict(initial | carried | only)
-    return form
+    if state != "withdraw":
+        parts += fill_groups(answers, is_correction=state == "correct")
+    return parts
+
+
+def _check_patient(form: Form) -> None:
+    """Show an error where two answers about the patient contradict each other."""
+    if form.values.get("PAT23") and form.values["PAT20"] not in (ANIMAL, None):
+        form.fail("Choose “An animal”, or remove the animal's name.", "PAT20")
+    if form.values.get("PAT22") and form.values["PAT15"] not in (ABROAD, None):
+        form.fail("Choose “Outside the US” as the state, or remove the country.", "PAT22")
 
 
 def _unsent(part: Field | Group) -> Field | Group:
     """Keep answers out of the message, which carries them in its file."""
     if isinstance(part, Group):
-        return Group(part.legend, *(replace(field, is_sent=False) for field in part.fields))
+        fields = [replace(field, is_sent=False) for field in part.fields]
+        return Group(part.legend, *fields, is_folded=part.is_folded)
     return replace(part, is_sent=False)
 
 
 async def _send(visit: Visit, form: Form, task: _Task) -> SubmissionReport | None:
     """Return the workers' report, if there is one. The same form always gives the same file, so it takes effect once."""
-    values = {name: value for name, value in form.values.items() if name != _OF_ERROR}
+    values = dict(form.values)
+    if values.get("PAT15") == ABROAD:
+        values["PAT15"] = None
     dispenser = values.pop("dispenser")
     reported = {name: values.pop(REPORTED + name) for name in KEY if REPORTED + name in values}
     file = write_file(dispenser, records_of(reported, values), number=visit.new_id()[:16], made_at=visit.shown_at)

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
 from messages.asap.fields import ANIMAL
 from workers.portal.fields import Choice, Date, Field, Group, Text
 from workers.portal.fill_file import KEY
+from workers.portal.us_states import US_STATES
 
 REPORTED: Final = "reported_"
 """Begins the name of each field that identifies the fill to correct or withdraw."""
 KEPT: Final = ("DSP02", "DSP05", "DSP06", "DSP13")
 """The fields that a correction takes from the reported fill if they are empty."""
+ABROAD: Final = "abroad"
+"""The choice in the list of states for an address outside the US. It is not reported as a state."""
 
 _PAYMENTS: Final = {
     "01": "Private pay (cash, check or card)",
@@ -65,6 +68,8 @@ PRESCRIBER: Final = Group(
         "PRE04", "State license number", hint="For a veterinarian without DEA number.", is_optional=True, is_short=True
     ),
 )
+_RARE_PRESCRIPTION_FIELDS: Final = ("DSP17", "DSP13")
+_RARE_PRESCRIBER_FIELDS: Final = ("PRE01", "PRE04")
 _KEY_FIELDS: Final = [field for field in (*_PRESCRIPTION.fields, *_DRUG.fields) if field.name in KEY]
 
 
@@ -79,31 +84,62 @@ def reported_group(legend: str) -> Group:
 
 
 def fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple[Group, ...]:
-    """Return the questions about a fill. What was typed decides whether an animal's name, a state and a ZIP code are needed."""
-    is_abroad = bool(typed.get("PAT22", "").strip())
-    owner = "For an animal, the owner's."
-    patient = Group(
+    """Return the questions about a fill. The answers so far decide the labels, and which questions are required.
+
+    In the browser, ``static/fill.js`` follows these answers as they change.
+    """
+    return (
+        _build_patient_group(is_animal=typed.get("PAT20") == ANIMAL, is_abroad=typed.get("PAT15") == ABROAD),
+        *_fold_fields(
+            _build_prescription_group(is_correction=is_correction),
+            _RARE_PRESCRIPTION_FIELDS,
+            "Add a later pickup date or a partial fill",
+        ),
+        _DRUG,
+        *_fold_fields(PRESCRIBER, _RARE_PRESCRIBER_FIELDS, "Add an NPI or a state license number"),
+    )
+
+
+def _build_patient_group(*, is_animal: bool, is_abroad: bool) -> Group:
+    person_fields: list[Field] = [
+        Text("PAT08", "First name", hint="For somebody with one name, enter FNU."),
+        Text("PAT07", "Last name"),
+        Date("PAT18", "Date of birth"),
+        Choice("PAT19", "Sex", options={"F": "Female", "M": "Male", "U": "Unknown or other"}),
+    ]
+    if is_animal:
+        person_fields = [replace(field, label=f"Owner's {field.label.lower()}") for field in person_fields]
+    return Group(
         "Patient",
         Choice(
             "PAT20",
             "The patient is",
             options={"01": "A person", ANIMAL: "An animal"},
+            hints={ANIMAL: "We also need the owner's details."},
             errors={"missing": "Choose whether the patient is a person or an animal."},
         ),
-        Text("PAT23", "Animal's name", hint="Only for an animal.", is_optional=typed.get("PAT20") != ANIMAL),
-        Text("PAT08", "First name", hint=f"{owner} For somebody with one name, enter FNU."),
-        Text("PAT07", "Last name", hint=owner),
-        Date("PAT18", "Date of birth", hint=f"{owner} For example, 4 28 1986"),
-        Choice("PAT19", "Sex", hint=owner, options={"F": "Female", "M": "Male", "U": "Unknown or other"}),
+        Text("PAT23", "Animal's name", is_optional=not is_animal),
+        *person_fields,
         Text("PAT12", "Street address"),
         Text("PAT14", "City"),
-        Text("PAT15", "State", hint="Two letters, like CT.", is_optional=is_abroad, is_short=True),
+        Choice("PAT15", "State", options=US_STATES | {ABROAD: "Outside the US"}),
         Text("PAT16", "ZIP code", is_optional=is_abroad, is_short=True),
-        Text("PAT22", "Country", hint="Only for an address outside the US.", is_optional=True),
+        Text("PAT22", "Country", hint="Only for an address outside the US.", is_optional=not is_abroad),
     )
-    if_changed = "Leave it empty to keep the reported one."
-    prescription = [
-        replace(field, is_optional=True, hint=if_changed) if is_correction and field.name in KEPT else field
-        for field in _PRESCRIPTION.fields
-    ]
-    return patient, Group(_PRESCRIPTION.legend, *prescription), _DRUG, PRESCRIBER
+
+
+def _build_prescription_group(*, is_correction: bool) -> Group:
+    fields = []
+    for field in _PRESCRIPTION.fields:
+        if is_correction and field.name in KEPT:
+            fields.append(replace(field, is_optional=True, hint="Leave it empty to keep the reported one."))
+        else:
+            fields.append(field)
+    return Group(_PRESCRIPTION.legend, *fields)
+
+
+def _fold_fields(group: Group, rare_names: Collection[str], legend: str) -> tuple[Group, Group]:
+    """Split a group into its usual questions, and a folded group with those that rarely apply."""
+    usual_fields = [field for field in group.fields if field.name not in rare_names]
+    rare_fields = [field for field in group.fields if field.name in rare_names]
+    return Group(group.legend, *usual_fields), Group(legend, *rare_fields, is_folded=True)
