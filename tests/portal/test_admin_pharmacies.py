@@ -181,7 +181,7 @@ async def test_a_change_of_contacts_is_shown_and_never_adds_the_administrator(po
     assert "your own address" in browser.error_at("Further contacts")
     await browser.press("Save changes", {"E-mail address": "new@example.org", "Further contacts": ""})
     assert f"By {admin.email} Added: new@example.org Removed: {own.email}" in browser.text
-    assert "no longer a contact" in (await portal.mail(own.email, "submission.contacts_changed")).text
+    assert "was removed" in (await portal.mail(own.email, "submission.contacts_changed")).text
 
 
 async def test_a_form_that_was_opened_earlier_does_not_bring_back_a_removed_contact(portal, admin):
