@@ -205,6 +205,7 @@ def _fill(
     facts: dict[str, JsonValue] = {
         "outcome": next((outcome for outcome, applies in outcomes.items() if applies), "unchanged"),
         "advice": list(dict.fromkeys(map(words_of, report.faults))),
+        "entered_by": context.message.contact,
     }
     return facts | _file(context, "", None) | ({"prescription": numbers[-1]} if numbers else {})
 

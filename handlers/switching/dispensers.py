@@ -7,6 +7,7 @@ from dataclasses import replace
 from datetime import date
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.dispensing.contact_changes import track_contacts
 from handlers.outcomes import Outcome
 from handlers.registry import handles
 from handlers.switching.tally import RowRefused, Warnings, row_by_row
@@ -20,9 +21,24 @@ from store.switching import imports
 @handles(ImportDispensers, bulk=True)
 async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]) -> list[Outcome]:
     """Store each dispenser. What was added here stays: its submitters, its closing and its exemptions."""
-    return await row_by_row(
-        contexts, _store_dispenser, lambda row: [f"dispenser:{one}" for one in _numbers(row)], finish=_unreachable
-    )
+    outcomes: list[Outcome] = []
+    for context in contexts:
+        async with track_contacts(context, await _find_affected_keys(context)):
+            outcomes += await row_by_row([context], _store_dispenser, _list_prerequisites, finish=_unreachable)
+    return outcomes
+
+
+async def _find_affected_keys(context: HandlerContext[ImportDispensers]) -> set[str]:
+    """Return the keys of the dispensers that a batch may change. A number can itself be a key."""
+    numbers: set[str] = set()
+    for row in context.message.rows:
+        numbers.update(_numbers(row))
+    registered = await dispensers.by_number(context.tx, numbers) or {}
+    return numbers | {dispenser.dispenser for dispenser in registered.values()}
+
+
+def _list_prerequisites(row: ImportedDispenser) -> list[str]:
+    return [f"dispenser:{number}" for number in _numbers(row)]
 
 
 async def _unreachable(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:

@@ -28,6 +28,7 @@ _FILTERS: Final = (
     "sex",
     "readable",
     "phone",
+    "zip_code",
     "css_text",
     "breakable",
     "full_name",

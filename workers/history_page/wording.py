@@ -107,6 +107,11 @@ def phone(text: str) -> str:
     return f"{digits[:3]}-{digits[3:6]}-{digits[6:]}" if len(digits) == 10 and digits.isdecimal() else text
 
 
+def zip_code(text: str) -> str:
+    """Write 061031234 as 06103-1234."""
+    return f"{text[:5]}-{text[5:]}" if len(text) == 9 and text.isdecimal() else text
+
+
 def breakable(text: str) -> Markup:
     """Write Hydrocodone/acetaminophen so that a narrow screen breaks it at the slash."""
     written = re.sub(r"(?<=[a-z]{3})/(?=[A-Za-z]{3})", "/<wbr>", escape(text))
