@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from handlers.accounts.launches import check_launch
@@ -13,7 +13,8 @@ from handlers.context import HandlerContext
 from handlers.history.answers import answer, public_key, sealed_answer
 from handlers.history.completeness import completeness
 from handlers.history.permission import Asker, check_may_ask, check_may_copy
-from handlers.history.release import count_review, keys_without_fills, release, release_again
+from handlers.history.release import release, release_again
+from handlers.history.searched_names import count_searched_names, find_names_without_fills
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.keys import key_and_part
@@ -88,34 +89,95 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
 
 async def respond(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Search for the patient of a request, and answer (rules 82, 83, 87)."""
-    criteria, animal = Criteria.model_validate_json(request.criteria), _animal_of(request, asker)
+    names = _read_searched_names(request)
+    animal = _animal_of(request, asker)
     search = Search(context.tx)
-    other_names = [criteria.model_copy(update=name) for name in json.loads(request.other_names or "[]")]
-    found = await search.under_names([criteria, *other_names], animal)
-    await _propose_namesakes(context, search, found)
-    exact = [one for one in found if one.is_exact]
+    matches = await search.under_names(names, animal)
+    await _propose_namesakes(context, search, matches)
+    exact = [match for match in matches if match.is_exact]
     if len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact)):
-        return await _release(context, asker, request, search, [one.patient_id for one in exact])
-    if animal is None and not exact:  # the first name may be that of an animal
-        named = await search.animals(criteria, Animal(name=criteria.first_name))
-        found = [*(replace(one, is_exact=False) for one in named if one.is_exact), *found]
-    compared = await search.with_differences(found[:LISTED_MAX])
-    listed = {one.patient_id: one.shown(no) for no, one in enumerate(compared, start=1)}
+        return await _release(context, asker, request, search, [match.patient_id for match in exact])
+    if animal is None:
+        await _count_search_without_patient(context, asker, search, names, matches)
+    if animal is None and not exact:
+        matches = [*await _find_animals_named_alike(search, names[0]), *matches]
+    return await _answer_without_report(context, asker, request, search, matches)
+
+
+def _read_searched_names(request: Request) -> list[Criteria]:
+    """Return the criteria of a request, and then the same criteria under each additional name."""
+    criteria = Criteria.model_validate_json(request.criteria)
+    other_names = [criteria.model_copy(update=name) for name in json.loads(request.other_names or "[]")]
+    return [criteria, *other_names]
+
+
+async def _count_search_without_patient(
+    context: HandlerContext[Any], asker: Asker, search: Search, names: Sequence[Criteria], matches: Sequence[Match]
+) -> None:
+    """Count the search as a review if it found nobody, or only strangers, because there is no report to open (rule 106)."""
+    if not search.is_complete:  # The patient may be in the records that were not searched.
+        return
+    if await find_names_without_fills(search, names, matches) == names:
+        await count_searched_names(context, asker, names)
+
+
+async def _count_names_beside_report(
+    context: HandlerContext[Any], asker: Asker, request: Request, search: Search
+) -> None:
+    """Count the names without fills in a search under several names. The pharmacy may report any of them (rule 106)."""
+    names = _read_searched_names(request)
+    matches = await search.under_names(names, None)
+    if search.is_complete:
+        await count_searched_names(context, asker, await find_names_without_fills(search, names, matches))
+
+
+async def _find_animals_named_alike(search: Search, criteria: Criteria) -> list[Match]:
+    """Return the animals whose name is the first name that was searched."""
+    animals = await search.animals(criteria, Animal(name=criteria.first_name))
+    return [replace(match, is_exact=False) for match in animals if match.is_exact]
+
+
+async def _answer_without_report(
+    context: HandlerContext[Any], asker: Asker, request: Request, search: Search, matches: Sequence[Match]
+) -> Done:
+    """Answer with a list to choose from, or say that nobody was found."""
+    compared = await search.with_differences(matches[:LISTED_MAX])
+    listed = {match.patient_id: match.shown(number) for number, match in enumerate(compared, start=1)}
     outcome: AnswerOutcome = "choose" if listed else "no-data"
     if not listed and not search.is_complete:  # "no fills" would be a dangerous answer
         outcome = "error"
     await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
     await searches.note_offers(context.tx, request.request_id, listed)
-    complete_to = (await completeness(context.tx, search.complete_to, context.now)).missing_from
-    told: dict[str, Any] = {"complete_to": complete_to.astimezone(context.policy.zone)} if complete_to else {}
+    missing_from = (await completeness(context.tx, search.complete_to, context.now)).missing_from
+    complete_to = missing_from.astimezone(context.policy.zone) if missing_from else None
     if outcome == "no-data":
-        await count_review(context, asker, keys_without_fills(criteria) if animal is None else ())
-        text = _ADVICE["none-yet" if complete_to else "no-data" if animal is None else "no-animal"]
-        if animal is None and asker.sees == "treating" and await _has_presumed_animal(search, criteria):
-            text = f"{text} {_ADVICE['presumed-animal']}"
-        return await answer(context, request.request_id, outcome, text=text, criteria=criteria, animal=animal, **told)
-    text = _ADVICE["pending" if listed and complete_to else "many" if len(found) > LISTED_MAX else outcome]
-    return await answer(context, request.request_id, outcome, text=text, persons=tuple(listed.values()), **told)
+        return await _answer_no_data(context, asker, request, search, complete_to)
+    if listed and complete_to:
+        text = _ADVICE["pending"]
+    elif len(matches) > LISTED_MAX:
+        text = _ADVICE["many"]
+    else:
+        text = _ADVICE[outcome]
+    persons = tuple(listed.values())
+    return await answer(context, request.request_id, outcome, text=text, persons=persons, complete_to=complete_to)
+
+
+async def _answer_no_data(
+    context: HandlerContext[Any], asker: Asker, request: Request, search: Search, complete_to: datetime | None
+) -> Done:
+    criteria = Criteria.model_validate_json(request.criteria)
+    animal = _animal_of(request, asker)
+    if complete_to:
+        text = _ADVICE["none-yet"]
+    elif animal is None:
+        text = _ADVICE["no-data"]
+    else:
+        text = _ADVICE["no-animal"]
+    if animal is None and asker.sees == "treating" and await _has_presumed_animal(search, criteria):
+        text = f"{text} {_ADVICE['presumed-animal']}"
+    return await answer(
+        context, request.request_id, "no-data", text=text, criteria=criteria, animal=animal, complete_to=complete_to
+    )
 
 
 async def _has_presumed_animal(search: Search, owner: Criteria) -> bool:
@@ -164,7 +226,7 @@ async def _release(
     animal = next(
         (Animal(name=" ".join(all_words(name)).upper()[:50] or None) for name in pets if name is not None), None
     )
-    return await release(
+    outcome = await release(
         context,
         asker,
         request,
@@ -175,6 +237,11 @@ async def _release(
         animal=animal,
         records=search.all_records_of(people),
     )
+    if request.other_names and animal is None and not request.patient_ids:
+        settled = await requests.get(context.tx, request.request_id)
+        if settled is not None and settled.state == "complete":  # A report with too many fills is not released.
+            await _count_names_beside_report(context, asker, request, search)
+    return outcome
 
 
 @handles(HistoryPersonChosen, private_answer=sealed_answer, check_repeat=check_launch)

@@ -1,0 +1,54 @@
+"""Count a search as a review of the names under which it found no fills (rule 106)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any
+
+from handlers.context import HandlerContext
+from handlers.history.permission import Asker
+from handlers.history.release import count_review, keys_without_fills
+from handlers.patients.matches import Match
+from handlers.patients.matching import Names
+from handlers.patients.search import Search, persons_of
+from messages.history import Criteria
+
+
+async def find_names_without_fills(
+    search: Search, names: Sequence[Criteria], matches: Iterable[Match]
+) -> list[Criteria]:
+    """Return the searched names that none of the matching persons has together with the searched birth date.
+
+    A person has the name even if the match is not exact, for example because of another ZIP code, middle name or sex.
+    """
+    persons = [search.known[match.patient_id] for match in matches if match.animal_name is None]
+    recorded_names = set()
+    for person in persons:
+        for entry in person.entries:
+            name = Names.written(entry.row["patient_last_name"], entry.row["patient_first_name"])
+            recorded_names.add((name.both, entry.row["patient_born_on"]))
+    patient_ids = {person.decided_id for person in persons}
+    without_fills = []
+    for criteria in names:
+        name = Names.written(criteria.last_name, criteria.first_name)
+        is_recorded = (name.both, criteria.date_of_birth.isoformat()) in recorded_names
+        if not is_recorded and not await _is_merged_into(search, criteria, patient_ids):
+            without_fills.append(criteria)
+    return without_fills
+
+
+async def _is_merged_into(search: Search, criteria: Criteria, patient_ids: Collection[str]) -> bool:
+    """Return whether an administrator has merged the searched name with one of these patients."""
+    if not patient_ids:
+        return False
+    owners = await persons_of(search.tx, [(key, criteria.zip or "") for key in keys_without_fills(criteria)])
+    return any(owner in patient_ids for owner in owners.values())
+
+
+async def count_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
+    """Store a review of each name. It counts as soon as a pharmacy reports the first fill under that name."""
+    keys: list[str] = []
+    for criteria in names:
+        keys += keys_without_fills(criteria)
+    if keys:
+        await count_review(context, asker, dict.fromkeys(keys))
