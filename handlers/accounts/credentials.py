@@ -6,7 +6,7 @@ from datetime import date, datetime
 
 from pydantic import JsonValue
 
-from handlers.accounts.numbers import check_unused, has_lapsed_dea
+from handlers.accounts.numbers import check_unused, has_lapsed_dea, recount_prescriber
 from handlers.accounts.states import lapses_on
 from handlers.accounts.suspensions import CAUSES, REGISTER, apply_credentials, record
 from handlers.context import AnyContext, HandlerContext
@@ -58,6 +58,8 @@ async def _hold(context: AnyContext, account_id: str, status: CredentialStatus) 
     if earlier is not None and stays:
         for number in (earlier, status.number):
             await further_numbers.add(tx, account_id, number, counts_as=earlier)
+    if kind == "dea":
+        await recount_prescriber(tx, account_id)
     await record(context, account_id, "number", CAUSES[kind], REGISTER, plain_number(status.number))
 
 

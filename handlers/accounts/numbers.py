@@ -9,7 +9,7 @@ from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.values.typed import plain_number
-from store.accounts import accounts, credentials, numbers
+from store.accounts import accounts, credentials, numbers, prescriber_numbers
 from store.contract import Transaction
 from store.registration import registrations
 from store.reviews import further_numbers
@@ -72,3 +72,11 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
         await credentials.set_number(tx, account_id, "dea", number)
     else:  # every earlier review has the number on the form, so it counts for the new number too
         await further_numbers.add(tx, account_id, number, counts_as=form.dea_number or main)
+    await recount_prescriber(tx, account_id)
+
+
+async def recount_prescriber(tx: Transaction, account_id: str) -> None:
+    """Mark the patients whose treatments may change, after a change of an account's numbers or of its approved name."""
+    await prescriber_numbers.rematch_account(tx, account_id)
+    if main_number := await credentials.number_of(tx, account_id, "dea"):  # Earlier reviews count for it too.
+        await further_numbers.recount(tx, [main_number])

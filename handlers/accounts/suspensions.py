@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from handlers.accounts.change_requests import end_request
 from handlers.accounts.states import CREDENTIALS, State
 from handlers.context import Context
-from store.accounts import accounts, change_requests, delegates, sessions, suspensions
+from store.accounts import accounts, change_requests, delegates, prescriber_numbers, sessions, suspensions
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential, Kind
 from store.accounts.suspensions import Cause, Change
@@ -41,6 +41,7 @@ async def set_state(context: Context, account: Account, state: State) -> None:
             await end_request(context, account, request, "withdrawn")
     if {account.state, state} != {"active", "suspended"}:  # only the numbers of an open account count as one
         await further_numbers.recount(context.tx, await further_numbers.of_account(context.tx, account.account_id))
+        await prescriber_numbers.rematch_account(context.tx, account.account_id)
     if "active" not in (account.state, state) or not context.programme.roles.named(account.role).delegates:
         return
     occasion = f"{account.account_id}:{context.occasion}"

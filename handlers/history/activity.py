@@ -18,12 +18,14 @@ from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by, shown_
 from handlers.outcomes import Done, Refuse
 from handlers.patients.search import persons_of
 from handlers.registry import handles
+from handlers.reviews.attribution import attribute_rows
 from handlers.reviews.projection import record_in
 from handlers.reviews.treatments import DAY
 from handlers.rights.patients import reader_of
 from handlers.rights.refused_queries import note_refusal
 from messages.history import HistoryActivityRequested, Period
-from store.contract import Row
+from store.accounts import prescriber_numbers
+from store.contract import Row, Transaction
 from store.dispensing import dispensers
 from store.history import fills, requests
 from store.reviews import reviews
@@ -112,6 +114,19 @@ async def _numbers_asked_for(context: HandlerContext[HistoryActivityRequested]) 
     return {registered.dispenser if registered else number}
 
 
+async def _read_prescriber_fills(tx: Transaction, numbers: Collection[str], period: Period) -> fills.Found:
+    """Return the newest fills under a prescriber's numbers, and those that are the prescriber's by NPI (rule 21)."""
+
+    async def select_own_rows(rows: Sequence[Row]) -> Sequence[Row]:
+        records = await attribute_rows(tx, [record_in(row) for row in rows], rows)
+        return [row for record, row in zip(records, rows, strict=True) if record.prescriber in numbers]
+
+    by_npi = fills.NpiSearch(await prescriber_numbers.find_unregistered_numbers(tx, numbers), select_own_rows)
+    return await fills.of_prescriber(
+        tx, numbers, from_on=period.from_on, to_on=period.to_on, most=FILLS_MAX + 1, by_npi=by_npi
+    )
+
+
 async def _newest_days(
     context: HandlerContext[HistoryActivityRequested], numbers: Collection[str], period: Period
 ) -> tuple[Sequence[Row], date | None, datetime | None]:
@@ -124,7 +139,7 @@ async def _newest_days(
         (number,) = numbers
         found = await fills.of_dispenser(context.tx, number, **span, most=FILLS_MAX + 1)
     else:
-        found = await fills.of_prescriber(context.tx, numbers, **span, most=FILLS_MAX + 1)
+        found = await _read_prescriber_fills(context.tx, numbers, period)
     if len(found.rows) <= FILLS_MAX:
         return found.rows, period.from_on, found.complete_to
     cut_on = found.rows[FILLS_MAX]["filled_on"]

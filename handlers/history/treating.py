@@ -10,6 +10,7 @@ from typing import Final
 
 from handlers.digest import DigestContext
 from handlers.patients.keys import KEY_DIGITS
+from handlers.reviews.attribution import attribute_by_npi
 from store.accounts import accounts
 from store.contract import Transaction
 from store.dispensing import dispensers
@@ -42,7 +43,8 @@ class Treating:
         asked = {one: await self._numbers_of(one.acts_for) for one in looks}
         since = self.context.today - timedelta(days=_LOOKS_DAYS + _TREATED_DAYS)
         months = {one.patient_id[:KEY_DIGITS]: month_of(since.isoformat()) for one in asked}
-        records = await treatments.records_since(self.context.tx, months) if months else ()
+        records = await treatments.records_since(self.context.tx, months) if months else []
+        records = [*records, *await attribute_by_npi(self.context.tx, records)]
         fills = {(one.patient_key, number) for one in records for number in (one.prescriber, one.dispenser)}
         return {
             one

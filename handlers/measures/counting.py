@@ -83,6 +83,7 @@ class _Count:
         for records in page.patients:
             self._months.update(stored.record.month for stored in records)
             fills = fills_of(records, page.known, page.duties, self._quarter, self._policy.state)
+            self._prescribers.separate_shared_numbers(fills)
             self._has_supplies |= any(fill.covered for fill in fills)
             self._has_imported_duties |= any(
                 fill.is_imported and fill.duty and fill.duty.needs_review for fill in fills

@@ -13,6 +13,7 @@ from handlers.measures.patients import NEW_AFTER_DAYS
 from handlers.measures.quarters import Quarter
 from handlers.patients.lookup import PatientLookup, concerned_by
 from handlers.program.policy import Policy
+from handlers.reviews.attribution import attribute_by_npi
 from handlers.reviews.schedules import with_schedules
 from handlers.reviews.supply import REACH_DAYS
 from handlers.reviews.treatments import DAY, course_of, plus, with_reviews
@@ -62,14 +63,14 @@ async def window_of(tx: Transaction, quarter: Quarter) -> Window:
 async def read_page(tx: Transaction, window: Window, first: str, policy: Policy) -> Page:
     """Return the patients from a key on. One who has several keys is on the page of the first that has records."""
     end = await reading.page_end(tx, window, first, limit=_MONTH_RECORDS)
-    records = await reading.records(tx, window, {first: end})
+    records = await _read_records(tx, window, {first: end})
     keys = {stored.record.patient_key for stored in records}
     shared = await patients.merged_or_told_apart(tx, keys)
     alone = PatientLookup.each_alone(keys - shared)
     groups = [(alone, _by_patient(alone, records))]
     if shared:
         whose = await concerned_by(tx, shared)
-        found = _by_patient(whose, await reading.records(tx, window, {key: f"{key}0" for key in whose.keys}))
+        found = _by_patient(whose, await _read_records(tx, window, {key: f"{key}0" for key in whose.keys}))
         first_keys = {patient: min(stored.record.patient_key for stored in own) for patient, own in found.items()}
         groups.append((whose, {patient: own for patient, own in found.items() if first_keys[patient] in shared}))
     duties: dict[RecordKey, Duty] = {}
@@ -78,6 +79,13 @@ async def read_page(tx: Transaction, window: Window, first: str, policy: Policy)
     everyone = [own for _, by_patient in groups for own in by_patient.values()]
     products = {product for own in everyone for stored in own for product in stored.record.products}
     return Page(everyone, await drugs.knowledge_of(tx, products), duties, end)
+
+
+async def _read_records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[Stored]:
+    """Return the records in ranges of patient keys. One that is an account's by NPI has that account's number (rule 21)."""
+    stored_records = await reading.records(tx, window, ranges)
+    records = await attribute_by_npi(tx, [stored.record for stored in stored_records])
+    return [stored._replace(record=record) for stored, record in zip(stored_records, records, strict=True)]
 
 
 def _by_patient(whose: PatientLookup, records: Iterable[Stored]) -> _ByPatient:

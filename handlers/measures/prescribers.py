@@ -17,6 +17,8 @@ from handlers.measures.fills import Fill
 from handlers.measures.patients import covered_days, mme_of
 from handlers.measures.results import Number, PrescriberFigures
 from handlers.patients.matching import is_similar_name
+from handlers.reviews.attribution import read_prescriber
+from handlers.reviews.shared_numbers import SharedNumber, can_be_shared
 from store.measures.reading import Account
 
 _is_similar_name = lru_cache(maxsize=4096)(is_similar_name)
@@ -52,6 +54,16 @@ class Prescribers:
         self._names: dict[str, str] = {}
         self._votes: Counter[tuple[str, str]] = Counter()
         """For an account and a number: the fills with the account's name, less those with another."""
+        self._shared_numbers: dict[str, SharedNumber] = {}
+
+    def separate_shared_numbers(self, fills: Iterable[Fill]) -> None:
+        """Give the fills of different prescribers under one unregistered DEA number different identifiers (rule 21)."""
+        for fill in fills:
+            number = fill.prescriber
+            if can_be_shared(number) and number not in self._accounts:
+                if number not in self._shared_numbers:
+                    self._shared_numbers[number] = SharedNumber(number)
+                fill.prescriber = self._shared_numbers[number].identify(read_prescriber(fill.original))
 
     def add(self, fills: Iterable[Fill]) -> tuple[int, int]:
         """Add the fills of one patient. Return how many reviews they needed, and how many were made."""

@@ -84,6 +84,22 @@ def is_similar_name(one: str, other: str) -> bool:
     return _name_points(name_words(one), name_words(other), LAST_NAME) > LAST_NAME / 2
 
 
+def is_same_full_name(name: tuple[str, str], other: tuple[str, str]) -> bool:
+    """Return whether two pairs of last and first name may be one person's.
+
+    The last names must be similar. A first name may also be a nickname or an initial, or be missing. The fields may be swapped.
+    """
+    names = Names.written(*name)
+    other_names = Names.written(*other)
+    if names.both == other_names.both:
+        return True
+    if not is_similar_name(name[0], other[0]):
+        return False
+    if not name[1].strip() or not other[1].strip():
+        return True
+    return _name_points(names.first, other_names.first, FIRST_NAME) >= _INITIAL
+
+
 def birth_date_points(one: str, other: str) -> int:
     """Return the points for two birth dates: equal, swapped, with a wrong digit, or with one wrong part."""
     if one == other:

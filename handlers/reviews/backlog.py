@@ -14,6 +14,7 @@ from typing import TypeVar
 from handlers.patients.names import sounds_of
 from handlers.patients.written_forms import identity_in
 from handlers.reviews.projection import record_in
+from store.accounts.prescriber_numbers import NumberPair
 from store.patients.identities import IdentityRow
 from store.reviews.projection_progress import Page
 from store.reviews.reviews import Review
@@ -23,6 +24,7 @@ T = TypeVar("T")
 _SLICE_MIN = 500  # Rows in one transaction. On SQLite, histories wait for it.
 _SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
 _FORMS_MAX = 2500  # A written form takes less than half the time of a record.
+_NPI_COLUMN = 13  # The place of prescriber_npi in stream.changed. Reading it by name slows down the projection by 1%.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
 
 
@@ -37,6 +39,7 @@ class Backlog:
     _new: list[tuple[str, bytes | Review]] = field(default_factory=list)
     _written: list[tuple[str, bytes]] = field(default_factory=list)
     _changed: dict[RecordKey, PatientRecord | None] = field(default_factory=dict)
+    _number_pairs: set[NumberPair] = field(default_factory=set)
 
     def __len__(self) -> int:
         return len(self._new) + len(self._changed)
@@ -52,9 +55,18 @@ class Backlog:
                 self._changed[record.key] = record if state == "active" else None
             elif state == "active":
                 self._new.append((record.patient_key, marshal.dumps(record[:])))
+            if state == "active" and (npi := row[_NPI_COLUMN]):
+                self._number_pairs.add((record.prescriber, npi))
             if state == "active" and known_as != record.patient_key:
                 one = identity_in(row, record.patient_key)
                 self._written.append((one.born_on, marshal.dumps((*one, sounds_of(one.last_name, one.first_name)))))
+
+    def list_number_pairs(self) -> list[NumberPair]:
+        """Return each DEA number and NPI that an active record has together."""
+        pairs = {(number, npi.strip()) for number, npi in self._number_pairs}
+        return [
+            (number, npi) for number, npi in pairs if npi not in ("", number)
+        ]  # Without a DEA number, both are the NPI.
 
     def identities(self) -> Iterator[list[IdentityRow]]:
         """Yield the written forms of patients that may be new, for one transaction at a time."""

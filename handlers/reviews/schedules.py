@@ -6,11 +6,12 @@ from collections.abc import Iterable
 
 from handlers.drugs.products import completed
 from handlers.patients.originals import read_original
+from handlers.reviews.attribution import attribute_records
 from handlers.reviews.supply import stated_schedules
 from handlers.reviews.treatments import SCHEDULES
 from store.contract import Transaction
 from store.dispensing import drugs
-from store.reviews import further_numbers, supplies
+from store.reviews import supplies
 from store.reviews.treatments import PatientRecord
 
 Supplied = tuple[str, PatientRecord, str]
@@ -35,7 +36,7 @@ async def with_schedules(tx: Transaction, records: Iterable[tuple[str, PatientRe
     }
     unknown = {product for product, ndcs in products.items() if not all(ndc in known for ndc in ndcs)}
     texts = await supplies.originals(tx, [record.key for _, record in having_duty if record.product_id in unknown])
-    counted = await further_numbers.by_person(tx, [record for _, record in having_duty])
+    counted = await attribute_records(tx, [record for _, record in having_duty])
     found = []
     for (patient, _), record in zip(having_duty, counted, strict=True):
         schedule = listed[record.product_id]

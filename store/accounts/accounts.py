@@ -10,7 +10,7 @@ from typing import Literal
 from messages.account import AccountProfileChanged
 from messages.message import normalise_address
 from messages.values.sentences import whole_name
-from store.accounts import credentials, terms
+from store.accounts import credentials, prescriber_numbers, terms
 from store.contract import Conflict, Transaction
 from store.fields import full_name, read, read_one, run_with
 from store.paging import paged
@@ -64,6 +64,7 @@ async def open_account(
     )  # fmt: skip
     await credentials.set_numbers(tx, registration.registration_id, form)
     await terms.accept_at_registration(tx, registration.registration_id)
+    await prescriber_numbers.rematch_account(tx, registration.registration_id)
 
 
 async def get(tx: Transaction, account_id: str) -> Account | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from bisect import bisect
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from itertools import pairwise
@@ -13,7 +13,7 @@ from itertools import pairwise
 from store.contract import Row, Transaction, as_moment
 from store.dispensing import unread_persons
 from store.dispensing.unread_persons import Written
-from store.reviews.treatments import month_of, months
+from store.reviews.treatments import RecordKey, month_of, months
 
 UNREAD_MAX = 5000
 """So many new records are read for a list of all patients. This takes about ten milliseconds."""
@@ -52,19 +52,48 @@ async def newest(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     return await tx.rows("fills.newest", keys=json.dumps(sorted(keys)))
 
 
-async def of_prescriber(tx: Transaction, numbers: Collection[str], *, from_on: date, to_on: date, most: int) -> Found:
+@dataclass(frozen=True, slots=True)
+class NpiSearch:
+    """How to find a prescriber's records under DEA numbers that no account has."""
+
+    dea_numbers: Collection[str]
+    """The numbers that were reported with the prescriber's NPI. Other prescribers may use them too."""
+    select_own_rows: Callable[[Sequence[Row]], Awaitable[Sequence[Row]]]
+    """Returns the prescriber's records among some candidates."""
+
+
+async def of_prescriber(
+    tx: Transaction, numbers: Collection[str], *, from_on: date, to_on: date, most: int, by_npi: NpiSearch | None = None
+) -> Found:
     """Return the active records under these numbers of a prescriber, the newest months first, until there are ``most``.
 
     The projection's index finds them. A record that was corrected to another prescriber is still in it for a while.
     """
     span = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    searched_numbers = json.dumps(sorted({*numbers, *(by_npi.dea_numbers if by_npi else ())}))
     new = await unread(tx, (), from_on=from_on, to_on=to_on)
-    found = {tuple(row)[:6]: row for row in new.rows if _prescriber(row) in numbers}
+    found = await _select_prescribed(new.rows, numbers, by_npi)
     for month in reversed(await months(tx)):
         if month_of(span["from_on"]) <= month <= month_of(span["to_on"]) and len(found) < most:
-            rows = await tx.rows("fills.of_prescriber", month=month, numbers=json.dumps(sorted(numbers)), **span)
-            found |= {tuple(row)[:6]: row for row in rows if _prescriber(row) in numbers}
+            rows = await tx.rows("fills.of_prescriber", month=month, numbers=searched_numbers, **span)
+            found |= await _select_prescribed(rows, numbers, by_npi)
     return Found(sorted(found.values(), key=lambda row: str(row["filled_on"]), reverse=True), new.complete_to)
+
+
+async def _select_prescribed(
+    rows: Sequence[Row], numbers: Collection[str], by_npi: NpiSearch | None
+) -> dict[RecordKey, Row]:
+    """Return the prescriber's records among these, by their keys."""
+    own_rows = []
+    candidates = []
+    for row in rows:
+        if _prescriber(row) in numbers:
+            own_rows.append(row)
+        elif by_npi and (_prescriber(row) in by_npi.dea_numbers or row["prescriber_npi"].strip() in numbers):
+            candidates.append(row)
+    if by_npi and candidates:
+        own_rows += await by_npi.select_own_rows(candidates)
+    return {tuple(row)[:6]: row for row in own_rows}
 
 
 def _prescriber(row: Row) -> str:

@@ -21,6 +21,7 @@ from handlers.patients.duplicates import compare_new, writes_of
 from handlers.patients.rekeying import next_moves, write_moves
 from handlers.reviews.backlog import Backlog
 from handlers.reviews.projection import count_marked, count_new, numbers_of, write, write_changed, write_new
+from store.accounts import prescriber_numbers
 from store.contract import Conflict, Store, Transaction
 from store.dispensing import unread_persons
 from store.patients import identities, rekeying
@@ -34,6 +35,7 @@ _PAGE_RECORDS = 2000  # Rows that are read or deleted at once.
 _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limits memory.
 _PATIENTS = 200  # Marked patients that are counted at once.
 _MARKS = 2000  # Patients that are marked in one transaction.
+_NUMBER_PAIRS = 200  # Pairs of DEA number and NPI that are matched with accounts in one transaction.
 _UNREAD_ROWS = 500  # Rows of unread patients that are deleted at once. Each nearly fills a page of the database.
 _PAUSE_FACTOR = 9  # While messages arrive, the search for duplicates gets a tenth of the time. Nobody waits for it.
 
@@ -90,6 +92,7 @@ class TreatmentsProjection:
             if is_everybody_due and progress.rebuild_to is not None:
                 await self._drop_unfounded()
             if is_everybody_due:
+                await self._rematch_prescribers()
                 await self._mark_everybody(numbers)
             for seq in state.late:
                 await self._read_late(seq)
@@ -201,6 +204,7 @@ class TreatmentsProjection:
 
     async def _apply(self, backlog: Backlog, *, is_rebuild: bool, may_exist: bool) -> None:
         """Apply what was read. A rebuild only stores the records. Their patients are counted when all records are there."""
+        await self._add_number_pairs(backlog)
         for written in backlog.identities():
             await self._write(partial(identities.add, found=written))
         for records, found in backlog.new():
@@ -210,6 +214,22 @@ class TreatmentsProjection:
                 await self._add(records, found, may_exist=may_exist)
         for changed in backlog.changed():
             await self._write(partial(write_changed, changed=changed))
+
+    async def _add_number_pairs(self, backlog: Backlog) -> None:
+        """Store the prescribers' numbers that are new, so that the records are counted for the right accounts."""
+        pairs = backlog.list_number_pairs()
+        if not pairs:
+            return
+        unseen = await self.store.read(partial(prescriber_numbers.find_unseen, pairs=pairs))
+        for start in range(0, len(unseen), _NUMBER_PAIRS):
+            await self._write(partial(prescriber_numbers.add_pairs, pairs=unseen[start : start + _NUMBER_PAIRS]))
+
+    async def _rematch_prescribers(self) -> None:
+        """Match all stored numbers with accounts again, before every patient is counted."""
+        after = ("", "")
+        while pairs := await self.store.read(partial(prescriber_numbers.list_pairs, after=after, limit=_NUMBER_PAIRS)):
+            await self._write(partial(prescriber_numbers.rematch_page, after=after, limit=_NUMBER_PAIRS))
+            after = pairs[-1]
 
     async def _add(self, records: Sequence[PatientRecord], found: Sequence[Review], *, may_exist: bool) -> None:
         counted = await self.store.read(lambda tx: count_new(tx, records, found, self.programme.policy))

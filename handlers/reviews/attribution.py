@@ -1,0 +1,101 @@
+"""Decide which account a record belongs to (rule 21).
+
+1. If an open account has the record's DEA number, the record is that account's, whatever its NPI and name are.
+2. Otherwise it is the account's that has the record's NPI, if the last name matches too.
+3. Otherwise it is the account's whose NPI other records have under this DEA number, if both names match. So a mistyped or
+   missing NPI does not take one fill out of a treatment.
+
+Any other record stays under the number that was reported. ``shared_numbers.py`` tells apart the people who share such a number.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
+from typing import NamedTuple
+
+from handlers.patients.matching import is_same_full_name, is_similar_name
+from handlers.patients.originals import Original, read_original
+from store.accounts import prescriber_numbers
+from store.accounts.prescriber_numbers import AccountMatch, NumberPair
+from store.contract import Row, Transaction
+from store.reviews import further_numbers, supplies
+from store.reviews.treatments import PatientRecord, RecordKey
+
+
+class ReportedPrescriber(NamedTuple):
+    """The prescriber as one record describes them, apart from the DEA number."""
+
+    npi: str
+    """It is empty if the pharmacy reported none."""
+    last_name: str
+    """The last name as it was reported."""
+    first_name: str
+    """The first name as it was reported."""
+
+
+def read_prescriber(original: Original) -> ReportedPrescriber:
+    """Return the prescriber in the fields of a record."""
+    return ReportedPrescriber(npi=original("PRE01"), last_name=original("PRE05"), first_name=original("PRE06"))
+
+
+def read_number_pair(row: Row) -> NumberPair:
+    """Return the DEA number and the NPI of a stored record. Either may be empty."""
+    return row["prescriber_dea"].strip().upper(), row["prescriber_npi"].strip()
+
+
+async def attribute_records(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
+    """Return records that the projection has read, in the same order, with one number for all records of an account."""
+    return await further_numbers.by_person(tx, await attribute_by_npi(tx, records))
+
+
+async def attribute_by_npi(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
+    """Return the records in the same order. Those that are an account's only by NPI have that account's main number."""
+    matches = await prescriber_numbers.load_npi_matches(tx, {record.prescriber for record in records})
+    if not matches:
+        return records
+    matched_numbers = {match.dea for match in matches}
+    texts = await supplies.originals(tx, [record.key for record in records if record.prescriber in matched_numbers])
+    return _apply_matches(records, texts, matches)
+
+
+async def attribute_rows(
+    tx: Transaction, records: Sequence[PatientRecord], rows: Sequence[Row]
+) -> Sequence[PatientRecord]:
+    """Return the records of these rows like ``attribute_records``, also if the projection has not read them yet."""
+    pairs = {pair for pair in map(read_number_pair, rows) if all(pair)}
+    matches = await prescriber_numbers.load_npi_matches(tx, {record.prescriber for record in records})
+    if pairs:
+        unseen = await prescriber_numbers.find_unseen(tx, pairs)
+        matches += [match for match in await prescriber_numbers.match_accounts(tx, unseen) if match.counts_as]
+    if matches:
+        texts = {record.key: row["original"] for record, row in zip(records, rows, strict=True)}
+        records = _apply_matches(records, texts, sorted(matches))
+    return await further_numbers.by_person(tx, records)
+
+
+def _apply_matches(
+    records: Sequence[PatientRecord], texts: Mapping[RecordKey, str], matches: Iterable[AccountMatch]
+) -> list[PatientRecord]:
+    matches_by_number: dict[str, list[AccountMatch]] = defaultdict(list)
+    for match in matches:
+        matches_by_number[match.dea].append(match)
+    attributed = list(records)
+    for position, record in enumerate(records):
+        if record.prescriber in matches_by_number and (text := texts.get(record.key)):
+            reported = read_prescriber(read_original(text))
+            if main_number := _choose_account(reported, tuple(matches_by_number[record.prescriber])):
+                attributed[position] = record._replace(prescriber=main_number)
+    return attributed
+
+
+@lru_cache(maxsize=4096)  # Comparing names is slow, and the same prescribers come again and again.
+def _choose_account(reported: ReportedPrescriber, matches: tuple[AccountMatch, ...]) -> str | None:
+    """Return the main number of the record's account, among those whose NPI was reported under its DEA number."""
+    for match in matches:
+        if match.npi == reported.npi and is_similar_name(match.last_name, reported.last_name):
+            return match.counts_as
+    reported_name = (reported.last_name, reported.first_name)
+    namesakes = [match for match in matches if is_same_full_name((match.last_name, match.first_name), reported_name)]
+    return namesakes[0].counts_as if len(namesakes) == 1 else None

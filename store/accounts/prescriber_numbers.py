@@ -1,0 +1,157 @@
+"""Store which account each reported pair of DEA number and NPI identifies (rule 21).
+
+The projection adds the pairs. Whatever opens or closes an account, or changes its numbers or its approved name, must call
+``rematch_account``. So counting needs only one query for a whole batch of records, which usually returns nothing.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
+
+from store.accounts import credentials, numbers
+from store.contract import Row, Transaction
+from store.reviews import further_numbers, reviews
+
+NumberPair = tuple[str, str]
+"""A DEA number, with its suffix if it has one, and an NPI that a record has together."""
+
+
+class AccountMatch(NamedTuple):
+    """A pair of numbers and its account, in the order of the table's columns."""
+
+    dea: str
+    """The DEA number as records have it."""
+    npi: str
+    """The NPI that was reported with it."""
+    account_id: str = ""
+    """The open account that has the DEA number, or else the one that has the NPI. It is empty if there is neither."""
+    counts_as: str = ""
+    """For a match by NPI, the number under which the account's records are counted. Otherwise it is empty."""
+    last_name: str = ""
+    """For a match by NPI, the last name on the approved form, which the user cannot change."""
+    first_name: str = ""
+    """For a match by NPI, the first name on that form."""
+
+
+async def find_unseen(tx: Transaction, pairs: Collection[NumberPair]) -> list[NumberPair]:
+    """Return the pairs that are not stored yet."""
+    rows = await tx.rows("prescriber_numbers.unseen", pairs=json.dumps(sorted(pairs)))
+    return [(row["dea"], row["npi"]) for row in rows]
+
+
+async def add_pairs(tx: Transaction, pairs: Collection[NumberPair]) -> None:
+    """Store new pairs with their accounts."""
+    await numbers.lock(tx)  # An account that is being opened would not see these pairs, and we would not see it.
+    matches = await match_accounts(tx, pairs)
+    await tx.insert_all("prescriber_numbers.put", matches)
+    await further_numbers.recount(tx, sorted({match.dea for match in matches if match.counts_as}))
+
+
+async def rematch_account(tx: Transaction, account_id: str) -> None:
+    """Update the pairs that a change of this account may affect, and mark the patients whose prescriber changes."""
+    own_numbers = await reviews.numbers_of(tx, account_id)
+    await _rematch(tx, await _load_with_numbers(tx, own_numbers, account_id))
+
+
+async def list_pairs(tx: Transaction, *, after: NumberPair, limit: int) -> list[NumberPair]:
+    """Return the next stored pairs in order."""
+    return [(match.dea, match.npi) for match in await _load_page(tx, after, limit)]
+
+
+async def rematch_page(tx: Transaction, *, after: NumberPair, limit: int) -> None:
+    """Update the pairs that ``list_pairs`` returns for the same arguments."""
+    await numbers.lock(tx)
+    await _rematch(tx, await _load_page(tx, after, limit))
+
+
+async def _load_page(tx: Transaction, after: NumberPair, limit: int) -> list[AccountMatch]:
+    rows = await tx.rows("prescriber_numbers.page", dea=after[0], npi=after[1], limit=limit)
+    return [AccountMatch._make(row) for row in rows]
+
+
+async def _rematch(tx: Transaction, stored: Sequence[AccountMatch]) -> None:
+    current = await match_accounts(tx, [(match.dea, match.npi) for match in stored])
+    changed = []
+    reassigned_numbers = set()
+    for old_match, new_match in zip(stored, current, strict=True):
+        if old_match == new_match:
+            continue
+        changed.append(new_match)
+        if old_match.counts_as or new_match.counts_as:
+            reassigned_numbers.add(new_match.dea)
+    if changed:
+        await tx.insert_all("prescriber_numbers.put", sorted(changed))
+        await further_numbers.recount(tx, sorted(reassigned_numbers))
+
+
+async def load_npi_matches(tx: Transaction, dea_numbers: Collection[str]) -> list[AccountMatch]:
+    """Return the stored matches by NPI under these DEA numbers."""
+    rows = await _select_by_numbers(tx, "prescriber_numbers.npi_matches", dea_numbers)
+    return sorted(AccountMatch._make(row) for row in rows)
+
+
+async def find_unregistered_numbers(tx: Transaction, own_numbers: Collection[str]) -> set[str]:
+    """Return the DEA numbers that no account has, and that were reported with the NPI among a prescriber's numbers."""
+    stored = await _load_with_numbers(tx, own_numbers)
+    return {match.dea for match in stored if match.counts_as in own_numbers}
+
+
+async def _load_with_numbers(tx: Transaction, own_numbers: Iterable[str], account_id: str = "") -> list[AccountMatch]:
+    wanted = json.dumps(sorted(own_numbers))
+    rows = await tx.rows("prescriber_numbers.with_numbers", numbers=wanted, account_id=account_id)
+    return [AccountMatch._make(row) for row in rows]
+
+
+async def match_accounts(tx: Transaction, pairs: Collection[NumberPair]) -> list[AccountMatch]:
+    """Return the account that each pair identifies now, in the same order. The pairs need not be stored."""
+    dea_holders = await find_dea_holders(tx, {dea for dea, _ in pairs})
+    npi_holders = await _find_npi_holders(tx, {npi for dea, npi in pairs if dea not in dea_holders})
+    main_numbers = {npi: await _find_main_number(tx, holder["account_id"]) for npi, holder in npi_holders.items()}
+    matches = []
+    for dea, npi in pairs:
+        if dea in dea_holders:
+            matches.append(AccountMatch(dea, npi, dea_holders[dea]))
+        elif holder := npi_holders.get(npi):
+            match = AccountMatch(
+                dea=dea,
+                npi=npi,
+                account_id=holder["account_id"],
+                counts_as=main_numbers[npi],
+                last_name=holder["last_name"],
+                first_name=holder["first_name"],
+            )
+            matches.append(match)
+        else:
+            matches.append(AccountMatch(dea, npi))
+    return matches
+
+
+async def find_dea_holders(tx: Transaction, dea_numbers: Collection[str]) -> dict[str, str]:
+    """Return the open account that has each of these DEA numbers, for the numbers that have one."""
+    rows = await _select_by_numbers(tx, "prescriber_numbers.dea_holders", dea_numbers)
+    return {row["dea"]: row["account_id"] for row in rows}
+
+
+async def _find_npi_holders(tx: Transaction, npis: Collection[str]) -> dict[str, Row]:
+    """Return the open account of each NPI. An NPI that several accounts share identifies none of them."""
+    holders: dict[str, list[Row]] = defaultdict(list)
+    for row in await _select_by_numbers(tx, "prescriber_numbers.npi_holders", npis):
+        holders[row["npi"]].append(row)
+    return {npi: rows[0] for npi, rows in holders.items() if len(rows) == 1}
+
+
+async def _find_main_number(tx: Transaction, account_id: str) -> str:
+    """Return the number under which the records with an account's own DEA number are counted. Without any, it is the NPI."""
+    own_numbers = await reviews.numbers_of(tx, account_id)
+    held_number = further_numbers.as_reported(await credentials.number_of(tx, account_id, "dea") or "")
+    candidates = (held_number, own_numbers.dea, *own_numbers.others, own_numbers.npi)
+    number = next(candidate for candidate in candidates if candidate in own_numbers)
+    main_numbers = await further_numbers.counted_as(tx, [number])
+    return main_numbers.get(number, number)
+
+
+async def _select_by_numbers(tx: Transaction, statement: str, wanted: Collection[str]) -> Sequence[Row]:
+    return await tx.rows(statement, numbers=json.dumps(sorted(wanted))) if wanted else ()

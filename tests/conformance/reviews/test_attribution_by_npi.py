@@ -1,0 +1,268 @@
+"""Rule 21: the NPI and the name decide whose record it is if no account has its DEA number."""
+
+from dataclasses import replace
+from datetime import date, timedelta
+
+import pytest
+
+from handlers.accounts.numbers import add_dea_number
+from handlers.digest import DigestContext
+from handlers.history.treating import Treating
+from handlers.measures.counting import measure
+from handlers.measures.quarters import Quarter
+from handlers.outcomes import Done
+from messages.account import AccountChangeDecided, AccountCorrected, AccountDeactivated, AccountReinstated
+from messages.history import HistoryActivityRequested
+from messages.import_ import ImportAccounts, ImportedAccount
+from store.history import requests
+from store.reviews import projection_progress
+from tests.helpers.databases import change, rows
+from tests.helpers.histories import OFFICE, Office
+from tests.helpers.people import PRESCRIBER, open_account, own_numbers
+from tests.helpers.records import know_drugs
+
+MAIN, SECOND, HOSPITAL = "AL7310016", "FL5520019", "AH1112224"
+NPI, OTHER_NPI, THIRD_NPI = "1990000014", "1970000216", "1970000224"
+ROBIN = ("Robin", "Example", "1980-01-01")
+ADMIN = {"administrator": "a@example.org", "reason": "As asked."}
+LINDEN = (NPI, "LINDEN", "SAM")
+ASH = (OTHER_NPI, "ASH", "AL")
+
+
+@pytest.fixture
+async def office(store):
+    await know_drugs(store)
+    return Office(store, replace(OFFICE, administrators=("a@example.org", "b@example.org")))
+
+
+async def open_linden(office, **numbers):
+    await open_account(office.store, "SAM", last_name="Linden", **{"dea": MAIN, "npi": NPI} | numbers)
+
+
+async def fill(office, number, reported=LINDEN, *, days_ago=0, patient=ROBIN):
+    dea, _, suffix = number.partition("-")
+    npi, last_name, first_name = reported
+    prescriber = {
+        "dea": dea,
+        "dea_suffix": suffix or None,
+        "npi": npi,
+        "last_name": last_name,
+        "first_name": first_name,
+    }
+    await office.fills(*patient, filled_on=office.now.date() - timedelta(days=days_ago), prescriber=prescriber)
+
+
+async def load_treatments(office):
+    await office.read_all()
+    return await rows(office.store, "SELECT prescriber, records FROM treatments ORDER BY prescriber")
+
+
+async def correct_account(office, **values):
+    started = await office.send(AccountCorrected(account_id="SAM", **values, **ADMIN))
+    if started.result:  # A change of numbers needs a second administrator.
+        decision = {"administrator": "b@example.org", "decision": "approve"}
+        assert isinstance(await office.send(AccountChangeDecided(account_id="SAM", **started.result, **decision)), Done)
+
+
+@pytest.mark.parametrize("number", [SECOND, HOSPITAL, f"{HOSPITAL}-R12"])
+async def test_fills_under_an_unregistered_number_continue_the_treatment(office, number):
+    await open_linden(office)
+    await fill(office, MAIN, days_ago=30)
+    await office.ask("SAM", *ROBIN)
+    await fill(office, number)
+    assert await load_treatments(office) == [(MAIN, 2)]
+    assert await rows(office.store, "SELECT written_on FROM missed_reviews") == [("2026-05-16",)]
+
+
+@pytest.mark.parametrize(("last_name", "prescriber"), [("LINDEN-OAK", MAIN), ("LINDENN", MAIN), ("ASH", SECOND)])
+async def test_the_last_name_must_match_too(office, last_name, prescriber):
+    await open_linden(office)
+    await fill(office, SECOND, (NPI, last_name, "SAM"))
+    assert await load_treatments(office) == [(prescriber, 1)]
+
+
+async def test_the_name_alone_is_not_enough(office):
+    await open_linden(office)
+    await fill(office, SECOND, (OTHER_NPI, "LINDEN", "SAM"))
+    assert await load_treatments(office) == [(SECOND, 1)]
+
+
+@pytest.mark.parametrize("is_registered_later", [False, True])
+@pytest.mark.parametrize("kind", ["main", "additional", "institution"])
+async def test_a_registered_dea_number_takes_precedence(office, kind, is_registered_later):
+    number = f"{HOSPITAL}-R12" if kind == "institution" else SECOND
+    colleague_dea = own_numbers("KIM")["dea_number"]
+    await open_linden(office)
+    await fill(office, number)
+    if is_registered_later:
+        assert await load_treatments(office) == [(MAIN, 1)]
+    if kind == "main":
+        await open_account(office.store, "KIM", dea=number)
+    elif kind == "institution":
+        await open_account(office.store, "KIM", institution=HOSPITAL, suffix="R12")
+    else:
+        await open_account(office.store, "KIM", dea=colleague_dea)
+        await office.store.write(lambda tx: add_dea_number(tx, "KIM", number, field="number"))
+    assert await load_treatments(office) == [(colleague_dea if kind == "additional" else number, 1)]
+
+
+@pytest.mark.parametrize("wrong_npi", [OTHER_NPI, None])
+@pytest.mark.parametrize("is_first", [False, True])
+async def test_one_mistyped_or_missing_npi_does_not_split_a_treatment(office, wrong_npi, is_first):
+    await open_linden(office)
+    npis = [wrong_npi, NPI] if is_first else [NPI, wrong_npi]
+    for npi, days_ago in zip(npis, (30, 0), strict=True):
+        await office.read_all()
+        await fill(office, SECOND, (npi, "LINDEN", "SAM"), days_ago=days_ago)
+    assert (await office.ask("SAM", *ROBIN)).report.summary.prescribers == 1
+    assert await load_treatments(office) == [(MAIN, 2)]
+
+
+async def test_a_review_does_not_count_for_colleagues_under_the_same_hospital_number(office):
+    await open_linden(office, dea="", institution=HOSPITAL, suffix="R12")
+    await office.ask("SAM", *ROBIN)
+    for reported in (LINDEN, ASH, (THIRD_NPI, "LINDEN", "PAT")):
+        await fill(office, HOSPITAL, reported)
+    assert await load_treatments(office) == [(HOSPITAL, 2), (f"{HOSPITAL}-R12", 1)]
+    assert await rows(office.store, "SELECT prescriber FROM missed_reviews") == [(HOSPITAL,)]
+
+
+async def test_the_fills_follow_an_account_that_is_opened_closed_and_reinstated(office):
+    await fill(office, SECOND)
+    assert await load_treatments(office) == [(SECOND, 1)]
+    await open_linden(office)
+    assert await load_treatments(office) == [(MAIN, 1)]
+    await office.send(AccountDeactivated(account_id="SAM", ground="other", **ADMIN))
+    assert await load_treatments(office) == [(SECOND, 1)]
+    await office.send(AccountReinstated(account_id="SAM", **ADMIN))
+    assert await load_treatments(office) == [(MAIN, 1)]
+
+
+async def test_an_imported_account_gets_its_earlier_fills(office):
+    await fill(office, SECOND)
+    await office.read_all()
+    account = ImportedAccount(
+        account_id="SAM", email="sam@example.org", role=PRESCRIBER, first_name="Sam", last_name="Linden", state="active",
+        approved_on=date(2020, 1, 1), dea_number=MAIN, npi=NPI, csp_number="CSP.0012345", license_number="MD.1",
+        phone="860-555-0123", employer_name="Example Clinic",
+    )  # fmt: skip
+    outcome = await office.send(ImportAccounts(rows=(account,)))
+    assert outcome.result["refused"] == []
+    assert await load_treatments(office) == [(MAIN, 1)]
+
+
+@pytest.mark.parametrize(
+    ("correction", "prescriber"),
+    [({"npi": OTHER_NPI}, SECOND), ({"last_name": "Ash"}, SECOND), ({"dea_number": "BL7310016"}, "BL7310016")],
+)
+async def test_the_fills_follow_a_correction(office, correction, prescriber):
+    await open_linden(office)
+    await fill(office, SECOND)
+    assert await load_treatments(office) == [(MAIN, 1)]
+    await correct_account(office, **correction)
+    assert await load_treatments(office) == [(prescriber, 1)]
+
+
+@pytest.mark.parametrize(("first_dea", "earlier", "later"), [(MAIN, MAIN, MAIN), ("", NPI, SECOND)])
+async def test_a_review_still_counts_after_the_number_is_registered(office, first_dea, earlier, later):
+    await open_linden(office, dea=first_dea)
+    await office.ask("SAM", *ROBIN)
+    await fill(office, SECOND)
+    assert await load_treatments(office) == [(earlier, 1)]
+    await office.store.write(lambda tx: add_dea_number(tx, "SAM", SECOND, field="number"))
+    assert await load_treatments(office) == [(later, 1)]
+    assert await rows(office.store, "SELECT prescriber FROM missed_reviews") == []
+
+
+async def test_a_rebuild_gives_the_same_rows_and_repairs_the_matches(office):
+    await open_linden(office)
+    for days_ago, reported in enumerate((LINDEN, ASH, (THIRD_NPI, "LINDEN", "SAM"))):
+        await fill(office, HOSPITAL, reported, days_ago=days_ago)
+        await office.read_all()
+    queries = [f"SELECT * FROM {table} ORDER BY 1, 2, 3" for table in ("treatments", "missed_reviews")]
+    expected = [await rows(office.store, query) for query in queries]
+    await change(office.store, "UPDATE prescriber_numbers SET account_id = '', counts_as = ''")
+    await office.store.write(projection_progress.begin_again)
+    assert await load_treatments(office) == [(HOSPITAL, 1), (MAIN, 2)]
+    assert [await rows(office.store, query) for query in queries] == expected
+
+
+@pytest.mark.parametrize("is_projected", [False, True])
+async def test_my_rx_has_the_own_fills_under_a_hospital_number_and_no_others(office, is_projected):
+    await open_linden(office)
+    await open_account(office.store, "KIM", dea=SECOND)
+    await fill(office, MAIN, days_ago=1)
+    await fill(office, HOSPITAL, days_ago=2)
+    await fill(office, HOSPITAL, ASH, days_ago=3)
+    await fill(office, HOSPITAL, (NPI, "ASH", "AL"), days_ago=4)
+    await fill(office, SECOND, days_ago=5)
+    if is_projected:
+        await office.read_all()
+    report = (await office.open(HistoryActivityRequested, requester="SAM", request_id="P-1")).report
+    assert [(office.now.date() - listed.filled_on).days for listed in report.fills] == [1, 2]
+    assert report.summary.prescribers == 1
+
+
+@pytest.mark.parametrize(("reported", "is_treating"), [(LINDEN, True), (ASH, False)])
+async def test_a_fill_under_a_hospital_number_shows_that_the_prescriber_treats_the_patient(
+    office, reported, is_treating
+):
+    await open_linden(office)
+    await fill(office, HOSPITAL, reported)
+    await office.read_all()
+    await office.ask("SAM", *ROBIN)
+
+    async def find_treated(tx):
+        (looks,) = [page async for page in requests.looks(tx, since=office.now - timedelta(days=1))]
+        return await Treating(DigestContext(tx=tx, programme=office.programme, now=office.now)).among(looks)
+
+    assert bool(await office.store.read(find_treated)) is is_treating
+
+
+@pytest.mark.parametrize(
+    ("number", "prescribers", "expected"),
+    [
+        pytest.param(HOSPITAL, [ASH, (THIRD_NPI, "BEECH", "AL")], 2, id="other NPI and last name"),
+        pytest.param(HOSPITAL, [ASH, (THIRD_NPI, "ASH", "PAT")], 2, id="other NPI and first name"),
+        pytest.param(HOSPITAL, [ASH, LINDEN], 2, id="one of them has an account"),
+        pytest.param(HOSPITAL, [ASH, (THIRD_NPI, "BEECH", "BO"), (THIRD_NPI, "ASH", "AL")], 2, id="a colleague's NPI"),
+        pytest.param(HOSPITAL, [ASH, (THIRD_NPI, "ASH", "AL")], 1, id="mistyped NPI"),
+        pytest.param(HOSPITAL, [ASH, (THIRD_NPI, "ASH", "A")], 1, id="mistyped NPI and an initial"),
+        pytest.param(HOSPITAL, [ASH, (THIRD_NPI, "AL", "ASH")], 1, id="mistyped NPI and swapped names"),
+        pytest.param(HOSPITAL, [ASH, (OTHER_NPI, "BEECH", "AL")], 1, id="changed name"),
+        pytest.param(HOSPITAL, [LINDEN, (NPI, "BEECH", "SAM")], 1, id="changed name with an account"),
+        pytest.param(HOSPITAL, [ASH, (None, "BEECH", "AL")], 1, id="missing NPI"),
+        pytest.param(f"{HOSPITAL}-R12", [ASH, (THIRD_NPI, "BEECH", "AL")], 1, id="suffix"),
+        pytest.param(MAIN, [LINDEN, ASH], 1, id="registered number"),
+    ],
+)
+async def test_reports_and_alerts_count_the_prescribers_under_one_number_alike(office, number, prescribers, expected):
+    policy = OFFICE.policy.model_copy(update={"alert_prescribers": 2, "alert_dispensers": 1})
+    office.programme = replace(office.programme, policy=policy)
+    await open_linden(office)
+    for position, reported in enumerate(prescribers):
+        await fill(office, number, reported, days_ago=40 - 10 * position)
+    await office.read_all()
+    assert (await office.ask("SAM", *ROBIN)).report.summary.prescribers == expected
+    alerts = await rows(office.store, "SELECT DISTINCT prescriber FROM clinical_alerts")
+    assert len(alerts) == (2 if expected == 2 else 0)
+
+
+async def test_a_clinical_alert_goes_to_the_account_with_the_npi(office):
+    office.programme = replace(office.programme, policy=OFFICE.policy.model_copy(update={"alert_daily_mme": 1}))
+    await open_linden(office)
+    await fill(office, SECOND)
+    await office.read_all()
+    assert await rows(office.store, "SELECT prescriber, is_quiet FROM clinical_alerts") == [(MAIN, 0)]
+
+
+async def test_quarterly_measures_have_one_row_for_each_prescriber(office):
+    await open_linden(office)
+    await office.ask("SAM", *ROBIN)
+    for reported in (LINDEN, ASH, (THIRD_NPI, "BEECH", "BO")):
+        await fill(office, HOSPITAL, reported)
+    await fill(office, HOSPITAL, ("1970000232", "ASH", "AL"), patient=("Pat", "Sample", "1970-03-04"))
+    await office.read_all()
+    figures = await measure(office.store.read, Quarter(2026, 2), OFFICE.policy, office.now + timedelta(days=40))
+    reviews = {row.name: (row.reviews_needed, row.reviews_made) for row in figures.prescribers}
+    assert reviews == {"Sam Linden": (1, 1), "AL ASH": (2, 0), "BO BEECH": (1, 0)}
