@@ -47,13 +47,14 @@ async def queries_refused(context: DigestContext) -> list[Entry]:
 
 @follow_up_section(
     60,
-    "Prescriptions without a patient review",
-    f"In the last {_MISSED_DAYS} days, they prescribed without first opening the patient's report. "
-    "They are not told of this, and cannot see it themselves. Talk to them.",
+    "Prescribers with no matching search",
+    f"For prescriptions written in the last {_MISSED_DAYS} days, no matching search was found, or the patient was listed "
+    "but the report was not opened. The prescriber may have searched under a name or birth date that differs from the "
+    "pharmacy's record, so ask before you draw a conclusion. Prescribers cannot see this list.",
     about="Prescriber",
 )
 async def reviews_missed(context: DigestContext) -> list[Entry]:
-    """Return the prescribers who wrote without a review in time in the last 30 days, and how often (rule 51)."""
+    """Return the prescribers with prescriptions of the last 30 days for which no review was found, and how many (rule 51)."""
     from_on = context.today - timedelta(days=_MISSED_DAYS)
     missed = await treatments.missed_by_prescriber(context.tx, from_on=from_on, to_on=context.today)
     return [

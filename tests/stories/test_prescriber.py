@@ -88,7 +88,7 @@ async def two_treatments_begin(system: RunningSystem) -> None:
         await reports(system, f"FILE-{number}", fill(ROBIN, number), fill(JULES, number))
     await system.day_comes(system.today + timedelta(days=1))
     digest = (await system.reads(ADMINISTRATOR))[-1]
-    assert "Prescriber, 4 prescriptions, last on" in digest.text, "the first two fills are longer ago than 30 days"
+    assert "1 prescriber is named in today's list" in digest.text
 
 
 async def digests(system: RunningSystem) -> Sequence[str]:

@@ -16,7 +16,7 @@ RULE_OF = {
     "Late tickets": "rule 74", "Missing reports": "rule 42",
     "Files with uncorrected records": "rule 47", "New alerts about patients": "rule 28",
     "Refused patient searches": "rule 24",
-    "Prescriptions without a patient review": "rule 51",
+    "Prescribers with no matching search": "rule 51",
 }  # fmt: skip
 """The headings that are laid beside the system's, and their rules."""
 
@@ -61,5 +61,5 @@ def _records(of: Parts, today: date) -> dict[str, int]:
         "Files with uncorrected records": len(late),
         "New alerts about patients": sum(reviewing.posted_on[one] == today - DAY for one in reviewing.alerts),
         "Refused patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
-        "Prescriptions without a patient review": len(reviewing.missed(recent)),
+        "Prescribers with no matching search": len(reviewing.missed(recent)),
     }

@@ -152,7 +152,7 @@ async def test_rule_51_a_review_by_a_resident_counts(clinic: Bench) -> None:
         await clinic.send(ReviewRecorded(reviewer="RES-1", patient=patient, reviewed_at=made_at))
     await project(clinic)
     assert await listed(clinic, FIRST + 60 * DAY) == {
-        "Prescriptions": [f"{hospital}-013, 1 prescription, last on Saturday, April 11, 2026"]
+        "Prescribers": [f"{hospital}-013, 1 prescription, last on Saturday, April 11, 2026"]
     }
 
 
@@ -306,7 +306,7 @@ async def test_rule_51_missed_reviews_are_listed_by_prescriber(clinic: Bench) ->
     await treat(clinic, "KIM", prescriber={"dea": "AB1234563"})
     await project(clinic)
     assert await listed(clinic, FIRST + 30 * DAY) == {
-        "Prescriptions": [
+        "Prescribers": [
             "AB1234563, 1 prescription, last on Sunday, March 1, 2026",
             f"{DEA}, 2 prescriptions, last on Sunday, March 1, 2026",
         ]
