@@ -24,7 +24,6 @@ T = TypeVar("T")
 _SLICE_MIN = 500  # Rows in one transaction. On SQLite, histories wait for it.
 _SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
 _FORMS_MAX = 2500  # A written form takes less than half the time of a record.
-_NPI_COLUMN = 13  # The place of prescriber_npi in stream.changed. Reading it by name slows down the projection by 1%.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
 
 
@@ -55,7 +54,7 @@ class Backlog:
                 self._changed[record.key] = record if state == "active" else None
             elif state == "active":
                 self._new.append((record.patient_key, marshal.dumps(record[:])))
-            if state == "active" and (npi := row[_NPI_COLUMN]):
+            if state == "active" and (npi := row["prescriber_npi"]):
                 self._number_pairs.add((record.prescriber, npi))
             if state == "active" and known_as != record.patient_key:
                 one = identity_in(row, record.patient_key)
