@@ -13,15 +13,16 @@ from handlers.patients.persons import owned_by
 from handlers.patients.unread_records import Unread
 from handlers.patients.written_forms import identity_in
 from handlers.program.policy import Policy
+from handlers.reviews.attribution import attribute_rows, read_number_pair
 from handlers.reviews.projection import record_in
 from handlers.reviews.refills import with_refills
+from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
 from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug, Knowledge
 from store.history import fills
-from store.reviews import further_numbers
 from store.reviews.treatments import PatientRecord
 
 FILLS_MAX: Final = 2000
@@ -150,10 +151,14 @@ def shown_to(found: Iterable[Dispensed], *, is_administrator: bool) -> list[Disp
 
 async def _by_person(tx: Transaction, found: Sequence[Read]) -> Sequence[Read]:
     """Return the records with one number for each prescriber. Their rows keep the number that was reported."""
-    records = [record for record, _ in found]
-    if len({record.prescriber for record in records}) <= 1:  # most histories, which so need no query
+    rows = [row for _, row in found]
+    if len(set(map(read_number_pair, rows))) <= 1:  # most histories, which so need no query
         return found
-    return list(zip(await further_numbers.by_person(tx, records), (row for _, row in found), strict=True))
+    records = await attribute_rows(tx, [record for record, _ in found], rows)
+    attributed = [AttributedRow(record.key, record.prescriber, row) for record, row in zip(records, rows, strict=True)]
+    (identifiers,) = await separate_prescribers(tx, [attributed])
+    separated = [record._replace(prescriber=identifiers.get(record.key, record.prescriber)) for record in records]
+    return list(zip(separated, rows, strict=True))
 
 
 async def _knowledge(tx: Transaction, found: Iterable[Read]) -> Knowledge:

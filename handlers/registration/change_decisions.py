@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from handlers.accounts.change_requests import describe, end_request
 from handlers.accounts.delegates import notify_delegate
-from handlers.accounts.numbers import add_dea_number, has_lapsed_dea
+from handlers.accounts.numbers import add_dea_number, has_lapsed_dea, recount_prescriber
 from handlers.accounts.profile import check_for_another, link_of, move_account
 from handlers.accounts.suspensions import record
 from handlers.context import HandlerContext
@@ -118,6 +118,7 @@ async def _add_number(context: _Deciding, account: Account, number: str) -> None
     await add_dea_number(context.tx, account.account_id, number, field="dea_number")
     if await has_lapsed_dea(context, account.account_id):
         await credentials.set_number(context.tx, account.account_id, "dea", number)
+        await recount_prescriber(context.tx, account.account_id)
 
 
 async def _change_role(context: _Deciding, account: Account, role: Role, asked: Applicant) -> list[str]:
@@ -134,6 +135,7 @@ async def _change_role(context: _Deciding, account: Account, role: Role, asked: 
         await _add_number(context, account, asked.dea_number)
     await credentials.set_numbers(tx, account_id, asked.model_copy(update={"dea_number": None}))
     await registrations.amend(tx, replace(registration, role=role.name, applicant=form))
+    await recount_prescriber(tx, account_id)
     await accounts.set_role(tx, account_id, role.name)
     workplace = form.employer_name or form.agency_name
     profile = AccountProfileChanged.model_construct(

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from handlers.accounts.change_requests import open_request
+from handlers.accounts.numbers import recount_prescriber
 from handlers.accounts.suspensions import record
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
@@ -112,6 +113,7 @@ async def apply_correction(context: Context, account: Account, message: AccountC
     kinds = {kind: value for kind, name in NUMBER_FIELDS.items() if (value := plan.changed.get(name))}
     for kind, number in kinds.items():
         await _hold(tx, account.account_id, kind, number, was=plan.old[NUMBER_FIELDS[kind]])
+    await recount_prescriber(tx, account.account_id)
     if account.state in ("active", "suspended"):  # the address of a closed account may be another person's by now
         name, text = (await held_account(context, account.account_id)).name, "\n".join(plan.lines)
         context.notify("account.corrected", account.email, {"name": name, "changes": text, "reason": message.reason})

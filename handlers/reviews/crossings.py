@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import date
 from itertools import product
 from typing import NamedTuple
@@ -13,9 +14,11 @@ from handlers.patients.namesakes import differing_in
 from handlers.patients.originals import patient_text
 from handlers.patients.together import counted_together
 from handlers.program.policy import Policy
+from handlers.reviews.attribution import attribute_records
 from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of, counted_days, switched_on
 from handlers.reviews.doubted_fills import at_higher_dose
 from handlers.reviews.refills import with_refills
+from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_for_alerts
 from handlers.reviews.treatments import plus
 from store.contract import Row, Transaction
@@ -23,7 +26,7 @@ from store.dispensing.drugs import knowledge_of
 from store.dispensing.extracts import is_imported
 from store.patients import alerts
 from store.patients.alerts import Basis, Crossing
-from store.reviews import further_numbers, supplies, treatments
+from store.reviews import supplies, treatments
 from store.reviews.treatments import RETURNED, RecordKey, Treatment, month_of
 
 _SCHEDULES_EDITION, _ALERTS_EDITION = "2", "3"
@@ -85,6 +88,7 @@ async def crossings_with_bases(
             earliest[course.patient_id] = min(earliest[course.patient_id], course.began_on)
     earliest |= dict.fromkeys(linked, min((earliest[patient] for patient in linked), default=""))
     groups = await _groups(tx, await _fills_since(tx, whose, earliest, policy))
+    groups = await _separate_shared_numbers(tx, groups)
     if policy.alert_daily_mme:
         groups += [doubted for group in groups if (doubted := _with_doubted_fills(group))]
     return {
@@ -103,7 +107,7 @@ async def _fills_since(
     months = {key: month_of(day and plus(day, -reach)) for key, day in whose.by_key(earliest).items()}
     owned = {
         record.key: (patient, record)
-        for record in await further_numbers.by_person(tx, await treatments.records_since(tx, months))
+        for record in await attribute_records(tx, await treatments.records_since(tx, months))
         if (patient := whose.owner_of(record)) is not None and may_count(record, earliest[patient], window)
     }
     known = await knowledge_of(tx, {ndc for _, record in owned.values() for ndc in record.products})
@@ -132,6 +136,22 @@ async def _groups(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> list[_Gr
         for key, fill in group.fills.items():
             by_patient[fill.patient_id].pop(key, None)
     return groups + [_Group([patient], rest) for patient, rest in by_patient.items() if rest]
+
+
+async def _separate_shared_numbers(tx: Transaction, groups: Sequence[_Group]) -> list[_Group]:
+    """Return the groups with different identifiers for different prescribers under one DEA number, as in a report."""
+    rows_by_group = []
+    for group in groups:
+        rows_by_group.append(
+            [AttributedRow(key, fill.supply.prescriber, fill.row) for key, fill in group.fills.items()]
+        )
+    separated = []
+    for group, identifiers in zip(groups, await separate_prescribers(tx, rows_by_group), strict=True):
+        fills = dict(group.fills)
+        for key, identifier in identifiers.items():
+            fills[key] = fills[key]._replace(supply=replace(fills[key].supply, prescriber=identifier))
+        separated.append(group._replace(fills=fills))
+    return separated
 
 
 def _with_doubted_fills(group: _Group) -> _Group | None:

@@ -22,7 +22,7 @@ from messages.registration import Applicant
 from messages.sheets.left_out import left_out_of, left_out_warning
 from messages.values.person_names import is_placeholder, placeholder_names
 from messages.values.typed import plain_number
-from store.accounts import accounts, credentials, numbers, suspensions
+from store.accounts import accounts, credentials, numbers, prescriber_numbers, suspensions
 from store.accounts.credentials import HeldCredential
 from store.registration import agencies, registrations
 from store.registration.registrations import Registration
@@ -140,6 +140,7 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
         if any(holder.is_open for holder in await numbers.holders(tx, number)):
             raise RowRefused("further_dea_numbers", "has a number that belongs to another open account")
     await imports.insert_account(tx, row, form, role=role.name, approved_at=approved_at, seq=context.seq)
+    await prescriber_numbers.rematch_account(tx, account_id)
     for number in further:
         await add_dea_number(tx, account_id, number, field="further_dea_numbers")
     if row.trained_on is not None:

@@ -3,7 +3,7 @@
 NARROW = {
     "one user": "account_id author_id contact contact_email delegate_id destination email_key address_key holder_id new_email "
     "on_behalf_of prescriber registration_id requester_email requester_id supervisor_id dea_number institution_dea_number "
-    "npi number_key match_key",
+    "npi number_key match_key prescriber_numbers.dea",
     "one patient": "also_key from_patient_id other_id patient_id patient_key clue",
     "one pharmacy, gateway or agency": "agency_key dispenser dispenser_submitters.sender open_errors.sender submissions.sender",
     "one message, file, case or other record": "case_no file_name message_id no object record request_id seq ticket_no "
