@@ -7,7 +7,7 @@ from typing import Any
 
 from handlers.accounts.change_requests import describe, end_request
 from handlers.accounts.delegates import notify_delegate
-from handlers.accounts.numbers import add_dea_number, has_lapsed_dea
+from handlers.accounts.numbers import add_dea_number, has_lapsed_dea, recount_prescriber
 from handlers.accounts.profile import check_for_another, link_of, move_account
 from handlers.accounts.suspensions import record
 from handlers.context import HandlerContext
@@ -121,6 +121,7 @@ async def _add_number(context: _Deciding, request: ChangeRequest, number: str) -
     is_main_number_newer = "dea" in await find_reassigned_credentials(context, request)
     if not is_main_number_newer and await has_lapsed_dea(context, request.account_id):
         await credentials.set_number(context.tx, request.account_id, "dea", number)
+        await recount_prescriber(context.tx, request.account_id)
 
 
 async def _change_role(context: _Deciding, account: Account, request: ChangeRequest, requested: Applicant) -> list[str]:
@@ -136,6 +137,7 @@ async def _change_role(context: _Deciding, account: Account, request: ChangeRequ
         await _add_number(context, request, requested.dea_number)
     await credentials.set_numbers(context.tx, account.account_id, requested.model_copy(update={"dea_number": None}))
     await registrations.amend(context.tx, replace(registration, role=role.name, applicant=form))
+    await recount_prescriber(context.tx, account.account_id)
     await accounts.set_role(context.tx, account.account_id, role.name)
     await _update_profile(context, account, requested, newer_data)
     await _end_unfit_links(context, account, role)
