@@ -217,9 +217,15 @@ class Policy(BaseModel):
         365, description="Days between two reviews of a treatment with Schedule V drugs only (rules 53 and 55)."
     )
     review_reminder_days: frozenset[Days] = Field(
-        frozenset({14, 7, 1, 0}), description="Days before a review is due on which reminders go out (rule 55)."
+        frozenset({14, 7, 1, 0}),
+        description="Days before a review is due on which a reminder is sent (rule 55). Setting this, even to its default, "
+        "replaces the weekly email with daily delivery.",
     )
-    review_overdue_days: Length = Field(7, description="Days between two reminders of an overdue review (rule 55).")
+    review_overdue_days: Length = Field(
+        7,
+        description="Days between two reminders of an overdue review (rule 55). Setting this, even to its default, "
+        "replaces the weekly email with daily delivery.",
+    )
     treatment_gap_days: Days = Field(30, description="Days without supply after which a treatment has ended (rule 54).")
     treatment_prolonged_days: Days = Field(90, description="Days after which a treatment is prolonged (rule 54).")
     alert_window_days: Length = Field(
@@ -367,6 +373,11 @@ class Policy(BaseModel):
     def first_day(self) -> date:
         """The first day of duty. Without one, every day has its duties."""
         return self.begins_on or date.min
+
+    @property
+    def has_daily_review_reminders(self) -> bool:
+        """Whether the site has set either review reminder setting, to any value. If not, reminders are weekly (rule 55)."""
+        return not self.model_fields_set.isdisjoint({"review_reminder_days", "review_overdue_days"})
 
     def day_begins(self, day: date) -> datetime:
         """Return the moment when a calendar day begins in the programme's time zone."""

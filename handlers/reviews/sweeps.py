@@ -1,4 +1,4 @@
-"""Prescribers are told that clinical alerts were raised: one e-mail a day each, naming nobody (rules 29, 27)."""
+"""Email prescribers about clinical alerts and due reviews, without naming any patient (rules 27, 29, 55)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 from datetime import date, timedelta
 
 from handlers.context import Context
-from handlers.reviews.treatments import DAY, reminded_on
+from handlers.reviews.reminders import includes_weekly_reminder, last_announced_due_date, list_triggering_due_dates
 from handlers.sweeps import daily
 from store.operations import sweep_runs
 from store.patients import alerts
@@ -64,24 +64,27 @@ def _send_alert_digest(
 
 @daily("06:00", catches_up=True)
 async def review_due(context: Context) -> AsyncIterator[None]:
-    """Remind prescribers of due and overdue reviews, in one e-mail a day (rule 55).
+    """Remind prescribers of due and overdue reviews, on Mondays and on each day when a review is due (rule 55).
 
-    A reminder of a missed day is part of the next e-mail.
+    A reminder that was missed while the site was down is sent on the next run.
     """
-    tx, today, policy = context.tx, context.today, context.policy
-    days = await sweep_runs.days_since_last_run(tx, "review_due", today)
+    tx = context.tx
+    policy = context.policy
+    covered_days = await sweep_runs.days_since_last_run(tx, "review_due", context.today)
+    is_weekly_reminder = includes_weekly_reminder(covered_days, policy)
     counts = await treatments.due(
         tx,
-        today=today,
-        to_on=today + DAY * max(policy.review_reminder_days, default=0),
-        reminded_on=sorted({due_on for day in days for due_on in reminded_on(day, policy)}),
+        today=context.today,
+        to_on=last_announced_due_date(context.today, policy),
+        reminded_on=list_triggering_due_dates(covered_days, policy),
     )
     if not counts:
         return
     async for prescribers in reviews.prescribers(tx):
         for prescriber in prescribers:  # a prescriber may have two numbers but gets one e-mail
             mine = sum((counts[number] for number in prescriber.numbers if number in counts), ReviewCounts())
-            if mine.has_turn:
+            has_reviews = mine.due + mine.overdue > 0
+            if mine.has_turn or (is_weekly_reminder and has_reviews):
                 _send_review_digest(context, prescriber, mine)
         yield
 

@@ -139,7 +139,7 @@ def is_prolonged(course: Treatment, policy: Policy) -> bool:
 
 
 def reminded_on(today: date, policy: Policy) -> list[date]:
-    """Return the due dates for which a reminder goes out today: before, on the day, and weekly while overdue (rule 55).
+    """Return the due dates that trigger a reminder today at a site with daily delivery (rule 55).
 
     Nobody is reminded of what has been overdue for ten years.
     """

@@ -13,6 +13,7 @@ from store.contract import Transaction
 
 RecordKey = tuple[str, str, str, int, str, int]
 _Missed = tuple[str, str, str]  # date written, prescriber and patient
+_NO_LIMIT = 2**31 - 1  # for a paged statement of which all rows are needed
 
 
 @lru_cache(maxsize=1024)
@@ -255,6 +256,7 @@ async def due(tx: Transaction, *, today: date, to_on: date, reminded_on: Sequenc
     """Return the reviews that each prescriber must still do (rule 55).
 
     Reviews of running treatments count if they are due by ``to_on``. A reminder is due if the due date is in ``reminded_on``.
+    A review is not overdue if the last supply ended before its due date.
     """
     reminded = json.dumps([day.isoformat() for day in reminded_on])
     rows = await tx.rows("treatments.due", today=today.isoformat(), to_on=to_on.isoformat(), reminded=reminded)
@@ -262,6 +264,25 @@ async def due(tx: Transaction, *, today: date, to_on: date, reminded_on: Sequenc
         prescriber: ReviewCounts(standing - overdue, overdue, turns > 0)
         for prescriber, standing, overdue, turns in rows
     }
+
+
+async def load_due_treatments(tx: Transaction, prescriber: str, *, today: date, to_on: date) -> list[Treatment]:
+    """Return the treatments on one prescriber's list of reviews that are overdue, or due by ``to_on`` (rule 55)."""
+    rows = await tx.rows(
+        "lists.reviews_due",
+        owner=prescriber,
+        today=today.isoformat(),
+        due_to=to_on.isoformat(),
+        after="",
+        only="",
+        state="",
+        most=_NO_LIMIT,
+    )
+    if not rows:
+        return []
+    listed = {(row["patient_id"], row["due_on"]) for row in rows}
+    running = await of_pairs(tx, {(patient_id, prescriber): today.isoformat() for patient_id, _ in listed})
+    return [treatment for treatment in running if (treatment.patient_id, treatment.due_on) in listed]
 
 
 async def missed_counts(tx: Transaction, *, from_on: date, to_on: date) -> Mapping[str, int]:

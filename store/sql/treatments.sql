@@ -145,11 +145,13 @@ ORDER BY written_on, prescriber, patient_id LIMIT :limit
 
 -- name: due sqlite
 -- Rule 55: the reviews of each prescriber that are due up to a day, overdue, and reminded of today.
+-- A review is not overdue if the last supply ended before its due date. lists.reviews_due has the same condition.
 -- One pass through the table is faster than the index by prescriber. With length(), SQLite does not choose that index.
 SELECT prescriber, count(*) AS standing, sum(due_on < :today) AS overdue,
     sum(due_on IN (SELECT value FROM json_each(:reminded))) AS turns
 FROM treatments
 WHERE due_on IS NOT NULL AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
+    AND (due_on >= :today OR supply_ends_on >= due_on)
 GROUP BY prescriber
 
 -- name: due postgres
@@ -157,6 +159,7 @@ SELECT prescriber, count(*) AS standing, count(*) FILTER (WHERE due_on < :today)
     count(*) FILTER (WHERE due_on IN (SELECT jsonb_array_elements_text(CAST(:reminded AS jsonb)))) AS turns
 FROM treatments
 WHERE duty_ends_in >= substr(:today, 1, 4) AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
+    AND (due_on >= :today OR supply_ends_on >= due_on)
 GROUP BY prescriber
 
 -- name: missed_counts

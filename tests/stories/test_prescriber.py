@@ -1,7 +1,7 @@
 """A prescriber's duties.
 
 Sam prescribes a controlled drug to two patients. The pharmacy reports three fills for each. From the second fill on,
-Sam must review the patient's record every 90 days. Sam gets a reminder 14, 7 and 1 days before and on the day, one
+Sam must review the patient's record every 90 days. Sam gets a reminder on the two Mondays before and on the day, one
 for all patients. Lee, a delegate, reviews one patient for Sam. The other review is overdue, with a reminder each
 week. Then the pharmacy voids all but one of the fills, and the duty ends. The administrators' e-mail lists
 prescriptions without a review (rules 27, 49, 51, 52, 54–56).
@@ -30,6 +30,8 @@ PHARMACY = {"PHA01": "1234567893", "PHA02": "0700004", "PHA03": "AB1234563", "PH
 ROBIN, JULES = "ROBIN", "JULES"
 BEGAN_ON = date(2026, 3, 2)
 DUE_ON = BEGAN_ON + timedelta(days=90)
+FILL_DAYS = (0, 28, 56, 91)
+"""The third supply ends before the review is due, and the fourth begins on the day after the due date."""
 
 
 async def test_a_prescribers_duties(settle_on_postgres: Settle) -> None:
@@ -61,8 +63,8 @@ async def lee_joins(system: RunningSystem) -> None:
 
 
 def fill(patient: str, number: int, *, status: str = "00") -> Dispensing:
-    """Return a fill for 28 days. Each is 28 days after the last one, with its own prescription."""
-    on = f"{BEGAN_ON + timedelta(days=28 * number):%Y%m%d}"
+    """Return a fill for 28 days, with its own prescription."""
+    on = f"{BEGAN_ON + timedelta(days=FILL_DAYS[number]):%Y%m%d}"
     return Dispensing({
         "PAT07": "QUILLFEATHER", "PAT08": patient, "PAT12": "17 SAMPLEWOOD ST", "PAT14": "HARTFORD", "PAT15": "CT",
         "PAT16": "06103", "PAT18": "19800101", "PAT19": "F", "PAT20": "01", "DSP01": status,
@@ -106,17 +108,17 @@ async def reviews_in_the_portal(system: RunningSystem) -> set[str]:
 
 
 async def is_reminded_on_the_right_days(system: RunningSystem) -> None:
-    """There is one e-mail for both patients, 14, 7 and 1 days before and on the day (rule 55)."""
+    """There is one e-mail for both patients, on the two Mondays before and on the due date, a Sunday (rule 55)."""
     await digests(system)
     for days_left in (15, 14, 13, 8, 7, 6, 2, 1, 0):
         await system.day_comes(DUE_ON - timedelta(days=days_left))
-        wanted = ["2 patient reviews due soon"] if days_left in (14, 7, 1, 0) else []
+        wanted = ["2 patient reviews due soon"] if days_left in (13, 6, 0) else []
         assert await digests(system) == wanted, days_left
     assert await reviews_in_the_portal(system) == {ROBIN, JULES}
 
 
 async def a_delegate_reviews_one(system: RunningSystem) -> None:
-    """Lee's review counts for Sam. A week later only the other patient is overdue (rules 52, 56)."""
+    """Lee's review counts for Sam. The other review is overdue once a further fill is reported (rules 52, 55, 56)."""
     facts = IdentifyingFacts(
         last_name="QUILLFEATHER", first_name=ROBIN, date_of_birth=date(1980, 1, 1), gender="F", zip="06103"
     )
@@ -131,15 +133,18 @@ async def a_delegate_reviews_one(system: RunningSystem) -> None:
     assert await reviews_in_the_portal(system) == {JULES}
     await system.day_comes(DUE_ON + timedelta(days=1))
     assert await digests(system) == []
-    for days in (6, 7, 8):
+    assert await reviews_in_the_portal(system) == set()
+    await reports(system, "FILE-3", fill(JULES, 3))
+    assert await reviews_in_the_portal(system) == {JULES}
+    for days in (7, 8, 9):
         await system.day_comes(DUE_ON + timedelta(days=days))
-        assert await digests(system) == (["1 patient review overdue"] if days == 7 else []), days
+        assert await digests(system) == (["1 patient review overdue"] if days == 8 else []), days
 
 
 async def a_voided_record_ends_the_other(system: RunningSystem) -> None:
-    """The pharmacy voids two of three fills. 28 days are too short for a review, so Sam gets no e-mail (rules 49, 52)."""
-    voids = [replace(fill(JULES, number, status="02")) for number in (1, 2)]
+    """The pharmacy voids three of four fills. 28 days are too short for a review, so Sam gets no e-mail (rules 49, 52)."""
+    voids = [replace(fill(JULES, number, status="02")) for number in (1, 2, 3)]
     await reports(system, "VOIDS", *voids)
-    for days in (14, 21):
+    for days in (15, 22):
         await system.day_comes(DUE_ON + timedelta(days=days))
         assert await digests(system) == []

@@ -15,7 +15,7 @@ async def test_rule_55_a_year_of_digests_is_the_models(store: Store) -> None:
     """
     year = Year(store, Story(patients=150, prescribers=30, seed=20260101))
     await year.live()
-    assert year.digests > 300
+    assert year.digests > 200
     states = {(kind, state) for kind, state in await rows(store, "SELECT DISTINCT kind, state FROM inbox")}
     assert {
         ("dispensation.file_submitted", "done"),

@@ -42,7 +42,7 @@ def missed(fills: Iterable[Fill], reviews: Reviews) -> Counter[str]:
     return Counter(prescriber for prescriber, _, _ in found)
 
 
-def digests(today: int, fills: Iterable[Fill], reviews: Reviews) -> dict[str, tuple[int, int]]:
+def digests(today: int, fills: Iterable[Fill], reviews: Reviews, *, is_monday: bool) -> dict[str, tuple[int, int]]:
     """Return who gets this morning's digest, with the number of reviews due soon and overdue (rule 55)."""
     by_pair: dict[tuple[str, str], list[Fill]] = {}
     for fill in fills:
@@ -51,13 +51,16 @@ def digests(today: int, fills: Iterable[Fill], reviews: Reviews) -> dict[str, tu
     for (patient, prescriber), mine in by_pair.items():
         for course in _courses(tuple(mine)):
             due = _due(course, reviews.get((patient, prescriber), ()))
-            has_ended = today - max(fill.last_day for fill in course) - 1 > 30
-            if due is not None and not has_ended and due - today <= 14:
+            last_day = max(fill.last_day for fill in course)
+            has_ended = today - last_day - 1 > 30
+            if due is None or has_ended or due - today > 14:
+                continue
+            if not last_day < due < today:  # A review is not overdue if the last supply ended before its due date.
                 left.setdefault(prescriber, []).append(due - today)
     return {
         prescriber: (sum(days >= 0 for days in all_left), sum(days < 0 for days in all_left))
         for prescriber, all_left in left.items()
-        if any(days in (14, 7, 1, 0) or (days < 0 and days % 7 == 0) for days in all_left)
+        if is_monday or 0 in all_left
     }
 
 

@@ -136,7 +136,11 @@ class Reviewing:
             if one.state == "active" and "dea" in one.numbers
         }
         numbers = {one.account_id: number for number, one in accounts.items()}
-        for number in duties.digests(local_day(at).toordinal(), self._fills(lines), self._by_pair(numbers)):
+        today = local_day(at)
+        is_monday = today.weekday() == 0
+        for number in duties.digests(
+            today.toordinal(), self._fills(lines), self._by_pair(numbers), is_monday=is_monday
+        ):
             if number in accounts:
                 self.book.expect(at, "review.due_digest", accounts[number].email)
 

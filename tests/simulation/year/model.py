@@ -34,9 +34,9 @@ class Model:
         """Count the missed reviews by prescriber (rule 51)."""
         return duties.missed(self._fills(), self._reviews())
 
-    def digests(self, today: int) -> dict[str, tuple[int, int]]:
+    def digests(self, today: int, *, is_monday: bool) -> dict[str, tuple[int, int]]:
         """Return who gets this morning's digest, with the number of reviews due soon and overdue (rule 55)."""
-        return duties.digests(today, self._fills(), self._reviews())
+        return duties.digests(today, self._fills(), self._reviews(), is_monday=is_monday)
 
     def _fills(self) -> list[duties.Fill]:
         return [

@@ -84,7 +84,8 @@ class Year:
             for day, sent in enumerate(self.story.days):
                 self.today = day
                 told = await self.told()
-                assert told == self.model.digests(self.today), on(self.today)
+                is_monday = on(self.today).weekday() == 0
+                assert told == self.model.digests(self.today, is_monday=is_monday), on(self.today)
                 self.digests += len(told)
                 arriving = self._arriving(sent)
                 await processor.process(Attempt(arriving, self.now()))

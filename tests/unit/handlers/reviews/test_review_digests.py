@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Any
 
@@ -12,6 +13,7 @@ import pytest
 
 from handlers.digest import DigestContext, sections
 from handlers.outcomes import Done
+from handlers.program.policy import Policy
 from messages.credential import CredentialChanged
 from messages.patient import NamedPatient, PatientAlertPosted, PatientAlertWithdrawn
 from messages.review import ReviewRecorded, ReviewRequested
@@ -65,8 +67,10 @@ async def notices(bench: Bench, first: date, last: date, name: str = "review_due
     return found
 
 
-async def test_rule_55_reminders_by_the_day(clinic: Bench) -> None:
+@pytest.mark.parametrize("setting", [{"review_reminder_days": {14, 7, 1, 0}}, {"review_overdue_days": 7}])
+async def test_rule_55_either_setting_keeps_daily_delivery(clinic: Bench, setting: dict[str, Any]) -> None:
     """14, 7, 1 days before, on the day, weekly while overdue, and no more when the treatment has ended (rule 54)."""
+    clinic.programme = replace(clinic.programme, policy=Policy(**setting))
     await treat(clinic, "ROBIN")
     await project(clinic)
     due = FIRST + 90 * DAY
@@ -94,6 +98,7 @@ async def test_rule_55_a_turn_missed_while_nothing_ran_is_made_up_for_once(
     clinic: Bench, ran: int, runs: int, notices: tuple[int, int] | None
 ) -> None:
     """So many days after the due date it ran last and runs again: one digest of what stands now, none when none was missed."""
+    clinic.programme = replace(clinic.programme, policy=Policy(review_overdue_days=7))
     await treat(clinic, "ROBIN")
     await project(clinic)
     due = FIRST + 90 * DAY
@@ -128,7 +133,7 @@ async def test_rule_55_a_resident_is_known_by_the_institution_s_number_and_a_suf
     await project(clinic)
     due = FIRST + 90 * DAY
     assert await notices(clinic, due, due + DAY) == {
-        due: [("res-1@example.org", 1, 0), ("res-2@example.org", 1, 0)],
+        due: [("res-1@example.org", 1, 0)],
         due + DAY: [("res-2@example.org", 1, 0)],
     }
 
@@ -176,7 +181,8 @@ async def test_rule_55_a_prescriber_is_known_by_the_dea_number_held_now_too(clin
     )
     assert isinstance(await clinic.send(review), Done)
     await project(clinic)
-    assert await notices(clinic, due + 7 * DAY, due + 7 * DAY) == {due + 7 * DAY: [("dr-1@example.org", 0, 1)]}
+    monday = date(2026, 6, 8)
+    assert await notices(clinic, monday, monday) == {monday: [("dr-1@example.org", 0, 1)]}
 
 
 async def test_rule_27_the_digest_names_nobody(clinic: Bench) -> None:

@@ -264,3 +264,19 @@ def test_line_ends_of_the_wire_do_not_reach_a_reader(tmp_path: Path) -> None:
     mail.set_content("One\nTwo\n")
     (tmp_path / "x.eml").write_bytes(mail.as_bytes().replace(b"\n", b"\r\n"))
     assert read_folder(tmp_path)[0].text == "One\nTwo\n"
+
+
+@pytest.mark.parametrize(
+    ("file", "variables", "is_daily"),
+    [
+        ("", {}, False),
+        ("[programme]\nreview_days = 90\n", {"PMP_PROGRAMME__PASSWORD_DAYS": "80"}, False),
+        ("[programme]\nreview_overdue_days = 7\n", {"PMP_PROGRAMME__PASSWORD_DAYS": "80"}, True),
+        ("", {"PMP_PROGRAMME__REVIEW_REMINDER_DAYS": "[0, 1, 7, 14]"}, True),
+    ],
+)
+def test_setting_a_review_reminder_default_selects_daily_delivery(site, monkeypatch, file, variables, is_daily):
+    Path("pmp.toml").write_text(file)
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    assert load_settings().programme.has_daily_review_reminders is is_daily

@@ -1,0 +1,90 @@
+"""Decide on which days prescribers are reminded of reviews, and recount a reminder just before it is sent (rule 55)."""
+
+from __future__ import annotations
+
+import calendar
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from datetime import date, timedelta
+
+from pydantic import JsonValue
+
+from handlers.patients.keys import KEY_DIGITS
+from handlers.patients.lookup import concerned_by
+from handlers.program.dates import earliest_days
+from handlers.program.policy import Policy
+from handlers.reviews.treatments import plus, reminded_on, with_reviews
+from store.accounts import accounts
+from store.contract import Transaction
+from store.reviews import reviews, treatments
+from store.reviews.treatments import Treatment
+
+
+def includes_weekly_reminder(days: Collection[date], policy: Policy) -> bool:
+    """Return whether the weekly email, which goes to every prescriber with a review to do, falls on one of these days."""
+    if policy.has_daily_review_reminders:
+        return False
+    return any(day.weekday() == calendar.MONDAY for day in days)
+
+
+def list_triggering_due_dates(days: Collection[date], policy: Policy) -> list[date]:
+    """Return the due dates that trigger an email of their own on one of these days."""
+    if not policy.has_daily_review_reminders:
+        return sorted(days)
+    due_dates: set[date] = set()
+    for day in days:
+        due_dates.update(reminded_on(day, policy))
+    return sorted(due_dates)
+
+
+def last_announced_due_date(today: date, policy: Policy) -> date:
+    """Return the latest due date that today's reminder counts as due soon."""
+    return today + timedelta(days=max(policy.review_reminder_days, default=0))
+
+
+async def refresh_review_reminder(
+    tx: Transaction, account_id: str, facts: Mapping[str, JsonValue], today: date, policy: Policy
+) -> Mapping[str, JsonValue] | None:
+    """Return the facts of a review reminder with today's counts, or None if the prescriber has no review to do."""
+    account = await accounts.get(tx, account_id)
+    if account is None or account.state != "active":
+        return None
+    due_dates = await _load_due_dates(tx, account_id, today, policy)
+    if not due_dates:
+        return None
+    overdue_count = sum(due_on < today for due_on in due_dates)
+    return {**facts, "due_count": len(due_dates) - overdue_count, "overdue_count": overdue_count}
+
+
+async def _load_due_dates(tx: Transaction, account_id: str, today: date, policy: Policy) -> list[date]:
+    """Return the due date of each review that a prescriber has overdue or due soon."""
+    to_on = last_announced_due_date(today, policy)
+    listed: list[Treatment] = []
+    for number in await reviews.numbers_of(tx, account_id):
+        listed += await treatments.load_due_treatments(tx, number, today=today, to_on=to_on)
+    current = await _apply_new_reviews(tx, listed, policy)
+    due_dates = [date.fromisoformat(treatment.due_on) for treatment in current if treatment.due_on]
+    return [due_on for due_on in due_dates if due_on <= to_on]
+
+
+async def _apply_new_reviews(tx: Transaction, listed: Sequence[Treatment], policy: Policy) -> list[Treatment]:
+    """Return the treatments with the reviews that the projection has not applied yet."""
+    if not listed:
+        return []
+    first_days = earliest_days((treatment.patient_id, _first_day_of_new_reviews(treatment)) for treatment in listed)
+    lookup = await concerned_by(tx, {patient_id[:KEY_DIGITS] for patient_id in first_days})
+    review_days: dict[tuple[str, str], set[str]] = defaultdict(set)
+    for review in await reviews.since(tx, lookup.by_key(first_days)):
+        for patient_id in lookup.reviewed_patients(review):
+            for number in review.numbers:
+                review_days[patient_id, number].add(review.reviewed_on)
+    current = []
+    for treatment in listed:
+        days = review_days[treatment.patient_id, treatment.prescriber]
+        current.append(with_reviews(treatment, days, policy) if days else treatment)
+    return current
+
+
+def _first_day_of_new_reviews(treatment: Treatment) -> str:
+    """Return the first day on which a review can postpone the treatment's due date."""
+    return plus(treatment.reviewed_on or treatment.began_on, 1)

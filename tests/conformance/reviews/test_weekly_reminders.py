@@ -1,0 +1,105 @@
+"""By default, a prescriber gets a review reminder on Mondays and on due dates (rule 55)."""
+
+from __future__ import annotations
+
+from datetime import date
+
+import pytest
+
+from store.reviews import treatments
+from tests.helpers.people import open_account
+from tests.helpers.records import know_drugs
+from tests.helpers.reminders import DAY, Practice
+from tests.unit.handlers.bench import Bench, example_programme
+
+DUE_ON = date(2026, 6, 17)  # a Wednesday
+DUE_SOON = ["1 patient review due soon"]
+OVERDUE = ["1 patient review overdue"]
+
+
+@pytest.fixture
+async def practice(store):
+    await know_drugs(store)
+    await open_account(store, "DR-1", dea="AS1234563")
+    return Practice(Bench(store, example_programme()))
+
+
+async def count_listed_reviews(practice, today):
+    due = await practice.store.read(
+        lambda tx: treatments.load_due_treatments(tx, "AS1234563", today=today, to_on=today + 14 * DAY)
+    )
+    return len(due)
+
+
+async def test_a_review_is_announced_on_mondays_and_on_its_due_date(practice):
+    await practice.treat("ROBIN", due_on=DUE_ON)
+    assert await practice.run_days(date(2026, 5, 25), date(2026, 6, 30), "review_due") == {
+        date(2026, 6, 8): DUE_SOON,
+        date(2026, 6, 15): DUE_SOON,
+        DUE_ON: DUE_SOON,
+        date(2026, 6, 22): OVERDUE,
+        date(2026, 6, 29): OVERDUE,
+    }
+
+
+async def test_a_review_that_is_due_on_a_monday_gets_one_email_on_that_day(practice):
+    monday = date(2026, 6, 15)
+    await practice.treat("ROBIN", due_on=monday)
+    assert await practice.run_days(monday - 15 * DAY, monday + DAY, "review_due") == {
+        monday - 14 * DAY: DUE_SOON,
+        monday - 7 * DAY: DUE_SOON,
+        monday: DUE_SOON,
+    }
+
+
+@pytest.mark.parametrize(
+    ("last_run_on", "next_run_on", "subjects"),
+    [
+        (date(2026, 6, 7), date(2026, 6, 9), DUE_SOON),  # A Monday was missed.
+        (date(2026, 6, 16), date(2026, 6, 18), OVERDUE),  # The due date was missed.
+        (date(2026, 5, 31), date(2026, 6, 24), OVERDUE),  # Several of them were missed.
+        (date(2026, 6, 8), date(2026, 6, 11), []),
+    ],
+)
+async def test_reminders_that_were_missed_while_the_site_was_down_become_one_email(
+    practice, last_run_on, next_run_on, subjects
+):
+    await practice.treat("ROBIN", due_on=DUE_ON)
+    await practice.run_days(last_run_on, last_run_on, "review_due")
+    sent = await practice.run_days(next_run_on, next_run_on + 2 * DAY, "review_due")
+    assert sent == ({next_run_on: subjects} if subjects else {})
+
+
+async def test_a_review_is_not_overdue_if_the_supply_ended_before_it_until_there_is_a_later_fill(practice):
+    """The review is still announced, because a monthly refill is usually reported only after the due date."""
+    await practice.treat("ROBIN", due_on=DUE_ON, supply_ends_on=DUE_ON - DAY)
+    assert await practice.run_days(DUE_ON, date(2026, 6, 24), "review_due") == {DUE_ON: DUE_SOON}
+    assert await count_listed_reviews(practice, DUE_ON) == 1
+    assert await count_listed_reviews(practice, DUE_ON + DAY) == 0
+    await practice.fill("ROBIN", date(2026, 6, 24), 30)
+    await practice.project()
+    assert await count_listed_reviews(practice, date(2026, 6, 25)) == 1
+    assert await practice.run_days(date(2026, 6, 25), date(2026, 6, 30), "review_due") == {date(2026, 6, 29): OVERDUE}
+
+
+async def test_a_review_is_overdue_if_the_supply_covered_its_due_date(practice):
+    await practice.treat("ROBIN", due_on=DUE_ON, supply_ends_on=DUE_ON)
+    await practice.treat("KIM", due_on=DUE_ON, supply_ends_on=DUE_ON - 10 * DAY)
+    monday = date(2026, 6, 22)
+    assert await practice.run_days(monday, monday, "review_due") == {monday: OVERDUE}
+    assert await count_listed_reviews(practice, monday) == 1
+
+
+async def test_a_prescriber_who_ignores_50_long_term_patients_gets_at_most_100_emails_a_year(practice):
+    first_on = date(2026, 1, 1)
+    due_dates = [first_on + (patient * 90 // 50) * DAY for patient in range(50)]
+    for patient, due_on in enumerate(due_dates):
+        first_name = f"{'BCDFGHJKLM'[patient // 5]}{'AEIOU'[patient % 5]}RA"
+        for quarter in range(-1, 5):
+            await practice.fill(first_name, due_on + quarter * 90 * DAY, 90)
+    await practice.project()
+    sent = await practice.run_days(first_on, date(2026, 12, 31), "review_due")
+    mondays = {date(2026, 1, 5) + week * 7 * DAY for week in range(52)}
+    assert sent.keys() == mondays | set(due_dates)
+    assert sent[date(2026, 12, 28)] == ["50 patient reviews overdue"]
+    assert sum(len(subjects) for subjects in sent.values()) == 95
