@@ -102,6 +102,22 @@ class SendingOutcome:
     reply: str
 
 
+@dataclass(frozen=True, slots=True)
+class SeriesEntry:
+    """One email in a series of reminders to one person about one subject."""
+
+    no: int
+    """Its number in the outbox."""
+    key: str
+    """Its deduplication key."""
+    state: str
+    """One of the states that this module's docstring lists."""
+    settled_at: datetime | None
+    """When it was sent or given up, or None while it waits."""
+    leased_by: str | None
+    """The relay that is working on it, if any."""
+
+
 async def stage_all(tx: Transaction, staged: Sequence[OutgoingMessage], now: datetime) -> int:
     """Store outgoing messages. Return how many were new."""
     at = as_text(now)
@@ -170,6 +186,18 @@ def _leased(rows: Sequence[Row]) -> list[LeasedMessage]:
         )
         for row in sorted(rows, key=lambda row: int(row["no"]))
     ]
+
+
+async def load_series(tx: Transaction, keys: Sequence[str]) -> list[SeriesEntry]:
+    """Return the emails that have one of these keys, in the order of the keys."""
+    rows = await tx.rows("outbox.series", keys=json.dumps(keys))
+    entries = {row["key"]: read(SeriesEntry, row) for row in rows}
+    return [entries[key] for key in keys if key in entries]
+
+
+async def replace_facts(tx: Transaction, leased: LeasedMessage, leased_by: str) -> None:
+    """Store the updated facts of a leased email, so that the outbox shows what was sent."""
+    await tx.run("outbox.replace_facts", no=leased.no, facts=leased.facts_json, leased_by=leased_by)
 
 
 async def expire_leases(tx: Transaction, now: datetime) -> int:

@@ -74,6 +74,19 @@ UPDATE outbox SET due_at = :now WHERE channel = 'mail' AND state = 'due' AND due
 SELECT no, key, state FROM outbox WHERE name = 'administrators.need' AND destination = :destination AND key LIKE :pattern
 ORDER BY no DESC LIMIT 1000
 
+-- name: series sqlite
+-- The reminders to one person about one subject. Their keys differ only in a date or a number.
+SELECT no, key, state, settled_at, leased_by FROM outbox
+WHERE key IN (SELECT value FROM json_each(:keys))
+
+-- name: series postgres
+SELECT no, key, state, settled_at, leased_by FROM outbox
+WHERE key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb))))
+
+-- name: replace_facts
+-- A reminder was brought up to date just before it is sent. Only the relay with the lease can do this.
+UPDATE outbox SET facts = :facts WHERE no = :no AND leased_by = :leased_by AND state = 'claimed'
+
 -- name: expire_leases
 -- A relay died. What it had only claimed is due again. What it had handed over may have been sent or not.
 UPDATE outbox SET state = CASE state WHEN 'claimed' THEN 'due' ELSE 'unknown' END, leased_until = NULL, leased_by = NULL,

@@ -153,7 +153,7 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
         mail = MailSender(
             store, renderer, FolderTransport(site.mail_folder), clock, site.machine, site.lease_seconds,
             RecipientRules(site.programme.mails_per_recipient_hour, renderer.urgent),
-            partial(with_links_opened, vault=programme.vault),
+            partial(with_links_opened, vault=programme.vault), policy=programme.policy,
         )  # fmt: skip
         publish = OutboxPublisher(
             store, site.amqp_url.get_secret_value(), clock, leased_by=site.machine, lease_seconds=site.lease_seconds

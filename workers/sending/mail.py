@@ -29,6 +29,7 @@ from workers.sending.handover_log import HandoverLog, LeaseLost
 from workers.sending.link_lives import has_expired_link
 from workers.sending.pace import Pace, jittered
 from workers.sending.refusals import Refusals
+from workers.sending.reminders import check_reminders, is_reminder
 
 log = structlog.get_logger("pmp.sending")
 
@@ -95,7 +96,7 @@ class MailSender:
     connections: int = 16
     """The most e-mails in work at once. More would queue in the transport, ahead of an urgent one."""
     policy: Policy = field(default_factory=Policy)
-    """Says how long links work."""
+    """Says how long links work, and which reminders are still true."""
     handovers: HandoverLog = field(init=False)
     _pace: Pace = field(init=False)
     _refusals: Refusals = field(init=False, default_factory=Refusals)
@@ -181,13 +182,14 @@ class MailSender:
         """Return the e-mails that are still worth sending, and settle the others.
 
         An operator can release an e-mail that is too late, but not one whose link no longer works.
+        A reminder is never too late, because it is checked against the database just before it is sent.
         """
         now, others = self.clock(), []
         for one in leased:
             if has_expired_link(one, self.policy, now):
                 why = "not sent: its link has expired"
                 self.handovers.settle(SendingOutcome(one.no, "discarded", one.attempts, now, why))
-            elif now > self._deadline(one) and not one.is_released:
+            elif now > self._deadline(one) and not one.is_released and not is_reminder(one):
                 why = "not sent: it is too late for this e-mail"
                 self.handovers.settle(SendingOutcome(one.no, "refused", one.attempts, now, why))
             else:
@@ -214,13 +216,34 @@ class MailSender:
                 await batch.one_ended.wait()
                 continue
             try:
-                await self._send(batch.waiting.popleft(), batch)
+                if notices := await self._update_reminders(batch.waiting.popleft()):
+                    await self._send(notices, batch)
             except Transient:
                 batch.stop()  # the store is away
                 raise
             finally:
                 batch.one_ended.set()
         batch.nothing_to_start.set()
+
+    async def _update_reminders(self, notices: Sequence[LeasedMessage]) -> Sequence[LeasedMessage]:
+        """Return the parts of one email that are true now, with current facts. Settle the other parts."""
+        if not any(is_reminder(notice) for notice in notices):
+            return notices
+        self._pace.in_preparation += 1
+        try:
+            checked = await self.store.read(
+                lambda tx: check_reminders(tx, notices, self.policy, self.clock(), leased_by=self.leased_by)
+            )
+            for reminder in checked.changed:
+                await self.store.write(partial(outbox.replace_facts, leased=reminder, leased_by=self.leased_by))
+        except Transient:
+            self.handovers.release(notice.no for notice in notices)
+            raise
+        finally:
+            self._pace.in_preparation -= 1
+        for outcome in checked.withheld:
+            self.handovers.settle(outcome)
+        return checked.to_send
 
     async def _resend_or_hold(self, now: datetime) -> None:
         """Send e-mails with an unknown result again with the same Message-ID, or hold them. Their template decides."""
@@ -290,8 +313,15 @@ class MailSender:
             recipient=leased.destination,
             key=leased.key or str(leased.no),
             facts=self.open_links(leased.facts),
-            planned_at=leased.created_at,
+            planned_at=self._choose_date_header(leased),
         )
+
+    def _choose_date_header(self, leased: LeasedMessage) -> datetime:
+        """Return the date of an email. A reminder has today's facts, so mail programs must not file it under an earlier day."""
+        if not is_reminder(leased):
+            return leased.created_at
+        today = self.policy.local_date(self.clock())
+        return max(leased.created_at, self.policy.day_begins(today))
 
     def _note(self, notices: Sequence[LeasedMessage], sent: Sent, batch: _Batch) -> None:
         """Store the result of an e-mail, and learn from it what the mail server takes."""
@@ -354,6 +384,12 @@ class MailSender:
         self, leased: LeasedMessage, attempts: int, reply: str, now: datetime, pause: timedelta
     ) -> SendingOutcome:
         """Try again after the pause. Give up if the e-mail is not worth sending any more."""
-        if now + pause > self._deadline(leased):
+        if is_reminder(leased):
+            # A reminder outlasts any outage. It is given up only if the server still rejects it after its deadline.
+            was_rejected = attempts > leased.attempts
+            should_give_up = was_rejected and now > self._deadline(leased)
+        else:
+            should_give_up = now + pause > self._deadline(leased)
+        if should_give_up:
             return SendingOutcome(leased.no, "refused", attempts, now, f"gave up after {attempts} attempts: {reply}")
         return SendingOutcome(leased.no, "due", attempts, now + pause, reply)

@@ -32,6 +32,8 @@ class Pace:
     most: int
     in_work: int = 0
     rests_until: datetime | None = None
+    in_preparation: int = 0
+    """Emails that are being checked against the database. Each is about to need a connection."""
     _window: float = field(init=False)
     _ceiling: int = field(init=False)
     _waited_seconds: float = 0.0
@@ -44,7 +46,7 @@ class Pace:
     @property
     def is_full(self) -> bool:
         """Return whether the next e-mail must wait until another has ended."""
-        return self.in_work >= int(self._window)
+        return self.in_work + self.in_preparation >= int(self._window)
 
     def has_rested_lately(self, now: datetime) -> bool:
         """Return whether the server made us wait in the last minutes."""

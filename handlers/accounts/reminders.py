@@ -1,0 +1,58 @@
+"""Check reminders about an account just before they are sent (rules 21, 23, 33 and 35).
+
+The checks read the account's current state, so it does not matter how a password was changed or a credential was renewed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import date, timedelta
+
+from pydantic import JsonValue
+
+from handlers.program.policy import Policy
+from store.accounts import accounts, credentials, delegates
+from store.contract import Transaction
+
+
+async def is_password_expiring(tx: Transaction, account_id: str, facts: Mapping[str, JsonValue], today: date) -> bool:
+    """Return whether an active account still has the password that a warning is about, and the password still works."""
+    expires_on = await _load_password_expiry(tx, account_id)
+    return expires_on is not None and expires_on > today and expires_on.isoformat() == facts.get("expires_on")
+
+
+async def is_password_expired(tx: Transaction, account_id: str, facts: Mapping[str, JsonValue]) -> bool:
+    """Return whether an active account still has the expired password that an email is about."""
+    expires_on = await _load_password_expiry(tx, account_id)
+    return expires_on is not None and expires_on.isoformat() == facts.get("expired_on")
+
+
+async def _load_password_expiry(tx: Transaction, account_id: str) -> date | None:
+    """Return the expiration date of an account's password, or None if the account is not active."""
+    account = await accounts.get(tx, account_id)
+    if account is None or account.state != "active":
+        return None
+    return account.password_expires_on
+
+
+async def refresh_credential_warning(
+    tx: Transaction, account_id: str, kind: str, facts: Mapping[str, JsonValue], today: date
+) -> Mapping[str, JsonValue] | None:
+    """Return the facts of a credential warning with the days left today, or None after a renewal or the expiration."""
+    account = await accounts.get(tx, account_id)
+    if account is None or account.state not in ("active", "suspended"):
+        return None
+    for credential in await credentials.of_account(tx, account_id):
+        is_unchanged = credential.kind == kind and credential.lapses_on.isoformat() == facts.get("expires_on")
+        if is_unchanged and credential.lapses_on > today:
+            return {**facts, "days_left": (credential.lapses_on - today).days}
+    return None
+
+
+async def is_roster_unconfirmed(tx: Transaction, account_id: str, today: date, policy: Policy) -> bool:
+    """Return whether an active supervisor still has to confirm the list of delegates."""
+    account = await accounts.get(tx, account_id)
+    confirmed_at = await delegates.roster_since(tx, account_id)
+    if account is None or account.state != "active" or confirmed_at is None:
+        return False
+    return policy.local_date(confirmed_at) + timedelta(days=policy.roster_days) <= today

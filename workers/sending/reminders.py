@@ -1,0 +1,163 @@
+"""Make sure that a reminder is still true when it is sent (rules 12, 21, 23, 33, 35, 47 and 55).
+
+A reminder waits in the outbox until 6:30 AM, and for as long as the mail server is unavailable. Just before each attempt, it is
+compared with the database, and then updated or discarded. Its deduplication key says whom it concerns, so reminders that an
+earlier release stored are checked in the same way.
+
+The reminders to one person about one subject form a series. Only the newest of a series is sent, and at most one a day.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import date, datetime, timedelta
+
+from pydantic import JsonValue
+
+from handlers.accounts import reminders as account_reminders
+from handlers.program.policy import Policy
+from handlers.registration.reminders import is_registration_waiting
+from handlers.reviews.reminders import refresh_review_reminder
+from store.contract import Transaction
+from store.messaging import outbox
+from store.messaging.outbox import LeasedMessage, SendingOutcome, SeriesEntry
+
+_ACCOUNT_AND_DAY = re.compile(r"[\w.]+:(?P<owner>.+):(?P<position>\d{4}-\d\d-\d\d)")
+_KEY_PATTERNS = {
+    "account.password_expired": _ACCOUNT_AND_DAY,
+    "account.password_expiring": _ACCOUNT_AND_DAY,
+    "credential.expiring": re.compile(r"[\w.]+:(?P<owner>.+):(?P<kind>\w+):(?P<position>\d{4}-\d\d-\d\d)"),
+    "delegate.roster_due": _ACCOUNT_AND_DAY,
+    "registration.reminder": re.compile(r"[\w.]+:(?P<owner>.+):(?P<since>\d{4}-\d\d-\d\dT.+):(?P<position>\d+)"),
+    "review.due_digest": _ACCOUNT_AND_DAY,
+    "submission.error_reminder": re.compile(r"[\w.]+:(?P<position>\d{4}-\d\d-\d\d):(?P<owner>.+)"),
+}
+"""The key of each type of reminder. ``owner`` is an account, a registration or an address. ``position`` orders the series."""
+
+_SERIES_DAYS = 366
+"""How far back a series is read. An older reminder can still be waiting only if the site was down for more than a year."""
+_WAIT = timedelta(seconds=10)
+"""How long a reminder waits for the result of an earlier one. A mail server usually answers within seconds."""
+
+
+@dataclass(slots=True)
+class CheckedEmail:
+    """What becomes of the parts of one email."""
+
+    to_send: list[LeasedMessage] = field(default_factory=list)
+    """The parts that are sent now, with current facts."""
+    changed: list[LeasedMessage] = field(default_factory=list)
+    """Those parts in ``to_send`` whose facts differ from the stored ones."""
+    withheld: list[SendingOutcome] = field(default_factory=list)
+    """The results of the parts that are discarded or delayed."""
+
+
+def is_reminder(mail: LeasedMessage) -> bool:
+    """Return whether an email is checked against the database before it is sent."""
+    return _parse_key(mail) is not None
+
+
+def _parse_key(mail: LeasedMessage) -> re.Match[str] | None:
+    pattern = _KEY_PATTERNS.get(mail.name)
+    return pattern.fullmatch(mail.key or "") if pattern else None
+
+
+async def check_reminders(
+    tx: Transaction, parts: Sequence[LeasedMessage], policy: Policy, now: datetime, *, leased_by: str
+) -> CheckedEmail:
+    """Check the parts of one email. Parts that are not reminders, such as clinical alerts, are sent as they are."""
+    today = policy.local_date(now)
+    midnight = policy.day_begins(today)
+    checked = CheckedEmail()
+    for part in parts:
+        key = _parse_key(part)
+        if key is None or not _has_readable_facts(part):
+            checked.to_send.append(part)
+            continue
+        series = await outbox.load_series(tx, _list_series_keys(part, key, today, policy))
+        if outcome := _check_series(part, series, leased_by, midnight, now):
+            checked.withheld.append(outcome)
+            continue
+        facts = await _load_current_facts(tx, part, key, today, policy)
+        if facts is None:
+            checked.withheld.append(_discard(part, "it is no longer true", now))
+            continue
+        current = replace(part, facts_json=json.dumps(facts))
+        checked.to_send.append(current)
+        if facts != part.facts:
+            checked.changed.append(current)
+    return checked
+
+
+def _has_readable_facts(mail: LeasedMessage) -> bool:
+    """Return False for a damaged row, which rendering reports."""
+    try:
+        return isinstance(mail.facts, dict)
+    except ValueError:
+        return False
+
+
+def _list_series_keys(reminder: LeasedMessage, key: re.Match[str], today: date, policy: Policy) -> list[str]:
+    """Return the keys that the reminders of this series can have, oldest first."""
+    if reminder.name == "registration.reminder":
+        days_waited = {int(key["position"]), *policy.registration_reminder_days}
+        positions = [str(days) for days in sorted(days_waited)]
+    else:
+        own_day = date.fromisoformat(key["position"])
+        days = range(own_day.toordinal() - _SERIES_DAYS, max(own_day, today).toordinal() + 1)
+        positions = [date.fromordinal(day).isoformat() for day in days]
+    prefix = key.string[: key.start("position")]
+    suffix = key.string[key.end("position") :]
+    return [f"{prefix}{position}{suffix}" for position in positions]
+
+
+def _check_series(
+    reminder: LeasedMessage,
+    series: Sequence[SeriesEntry],
+    leased_by: str,
+    midnight: datetime,
+    now: datetime,
+) -> SendingOutcome | None:
+    """Return the result of a reminder that must give way to another of its series, or None if it may be sent."""
+    if series[-1].no != reminder.no:
+        return _discard(reminder, "a newer reminder replaces it", now)
+    if any(entry.state == "sent" and entry.settled_at and entry.settled_at >= midnight for entry in series):
+        return _discard(reminder, "the same reminder was already sent today", now)
+    if any(entry.leased_by not in (None, leased_by) for entry in series):
+        reason = "delayed: another relay is working on an earlier reminder"
+        return SendingOutcome(reminder.no, "due", reminder.attempts, now + _WAIT, reason)
+    return None
+
+
+async def _load_current_facts(
+    tx: Transaction, reminder: LeasedMessage, key: re.Match[str], today: date, policy: Policy
+) -> Mapping[str, JsonValue] | None:
+    """Return the facts that a reminder has today, or None if it is no longer true."""
+    owner = key["owner"]
+    facts = reminder.facts
+    is_from_earlier_day = key["position"] < today.isoformat()
+    match reminder.name:
+        case "review.due_digest":
+            return await refresh_review_reminder(tx, owner, facts, today, policy)
+        case "credential.expiring":
+            return await account_reminders.refresh_credential_warning(tx, owner, key["kind"], facts, today)
+        case "submission.error_reminder":  # Each day's reminder lists all errors that are still open.
+            is_true = not is_from_earlier_day
+        case "account.password_expiring":  # A missed day is not made up later (rule 33).
+            is_true = not is_from_earlier_day and await account_reminders.is_password_expiring(tx, owner, facts, today)
+        case "account.password_expired":
+            is_true = await account_reminders.is_password_expired(tx, owner, facts)
+        case "delegate.roster_due":
+            is_true = await account_reminders.is_roster_unconfirmed(tx, owner, today, policy)
+        case "registration.reminder":
+            is_true = await is_registration_waiting(tx, owner, key["since"])
+        case _:
+            raise NotImplementedError(f"There is no check for {reminder.name}.")
+    return facts if is_true else None
+
+
+def _discard(reminder: LeasedMessage, reason: str, now: datetime) -> SendingOutcome:
+    return SendingOutcome(reminder.no, "discarded", reminder.attempts, now, f"not sent: {reason}")
