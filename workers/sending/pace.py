@@ -32,7 +32,7 @@ class Pace:
     most: int
     in_work: int = 0
     rests_until: datetime | None = None
-    in_preparation: int = 0
+    in_preparation: int = field(default=0, init=False)
     """Emails that are being checked against the database. Each is about to need a connection."""
     _window: float = field(init=False)
     _ceiling: int = field(init=False)
