@@ -111,7 +111,7 @@ class Fill(Shown):
 
     ``days_early`` is what was left of the supply before as dispensed, and ``days_saved`` what early fills have added up to.
     A fill with the mark ``possible_duplicate`` may be the fill ``same_as``, reported again. The pair counts once, and
-    the one that does not count also has the mark ``repeat``.
+    the one that does not count also has the mark ``repeat``. If ``same_as`` is its revision, it has ``superseded`` too.
     With the mark ``days_supply_doubted``, the daily dose may be higher than shown, and ``ends_on`` is after 30 days.
     """
 

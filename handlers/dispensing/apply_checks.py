@@ -39,6 +39,7 @@ class CheckedSubmission:
         self._severities = cache(self._ids_by_severity)
         self._with_errors, self._with_warnings = [0] * len(sources), [0] * len(sources)
         self._voids = self._voids_in_error = 0
+        self._unknown_revision_lines: set[int] = set()
         self.errors = list(read.errors)
         self.barred = self._note_pharmacies()
         self._drop_errors_of_others()
@@ -74,6 +75,15 @@ class CheckedSubmission:
             voids_in_error=self._voids_in_error,
         )
 
+    @property
+    def revised_identities(self) -> set[Identity]:
+        """Return the keys of the records that were sent as revisions."""
+        identities: set[Identity] = set()
+        for run in self.runs:
+            if run.status == "revise":
+                identities.update(content[:6] for content in run.contents)
+        return identities
+
     def note_unknown(self, pharmacy: int, finding: Finding, content: Content, line: int) -> None:
         """Note a revision or a void of an unknown record (check R29, rule 49)."""
         is_void = finding is UNKNOWN_VOIDED
@@ -83,8 +93,9 @@ class CheckedSubmission:
             self._voids_in_error += is_error
         elif is_error:
             self._reject(pharmacy, content, "R29")
-        else:
-            self._with_warnings[pharmacy] += fault is not None and not content.warnings
+        elif fault is not None:
+            self._with_warnings[pharmacy] += not content.warnings
+            self._unknown_revision_lines.add(line)
 
     def note_outdated(self, pharmacy: int, content: Content, line: int, *, is_void: bool) -> None:
         """Note a revision or a void that a newer message undoes (check R33, rule 49)."""
@@ -92,15 +103,19 @@ class CheckedSubmission:
 
     def note_repeating(self, identities: Iterable[Identity]) -> None:
         """Note the new records that may report a fill twice (check R32)."""
-        unnoted = set(identities)
+        self.note_duplicates(dict.fromkeys(identities, REPORTED_TWICE))
+
+    def note_duplicates(self, findings: Mapping[Identity, Finding]) -> None:
+        """Note the new and revised records that are active beside another record of their fill (check R32)."""
+        unnoted = dict(findings)
         for run in self.runs:
-            if not unnoted or run.status != "new":
+            if not unnoted or run.status == "void":
                 continue
             for content, line in zip(run.contents, run.lines, strict=True):
-                if content[:6] in unnoted:
-                    unnoted.remove(content[:6])
-                    self._report((REPORTED_TWICE,), run.pharmacy, content, line)
-                    self._with_warnings[run.pharmacy] += not content.warnings
+                if finding := unnoted.pop(content[:6], None):
+                    self._report((finding,), run.pharmacy, content, line)
+                    is_counted = bool(content.warnings) or line in self._unknown_revision_lines
+                    self._with_warnings[run.pharmacy] += not is_counted
 
     def note_differing(self, findings: Mapping[Content, Finding]) -> None:
         """Note the duplicates that differ from the stored record (check R34)."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import date
 from typing import Final
 
@@ -29,6 +29,10 @@ _ANIMAL: Final = Caution(
     code="animal",
     text="This patient is an animal. Daily MME and opioid with benzodiazepine apply to people and were not assessed.",
 )
+_REVISED: Final = (
+    "The pharmacy revised a quantity but has not voided the earlier record: see {fills}. "
+    "Doses are calculated from the revision. Ask the pharmacy."
+)
 _OF_MARKS: Final = {
     "possible_duplicate": "One fill may be reported twice: see {fills}. "
     "Such a pair counts once, at the higher dose. Ask the pharmacy.",
@@ -43,10 +47,30 @@ def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ..
     if unknown := tuple(one.no for one in fills if one.is_unknown):
         text = f"Unknown drug in {_fills(unknown)}. It may be an opioid or any other controlled drug. Ask the pharmacy."
         found.insert(0, Caution(code="unknown_drug", text=text, fills=unknown))
+    revised = _find_revised_pairs(fills)
+    if revised:
+        found.append(Caution(code="possible_duplicate", text=_REVISED.format(fills=_fills(revised)), fills=revised))
     for mark, text in _OF_MARKS.items():
-        if marked := tuple(fill.no for fill in fills if mark in fill.marks):
-            found.append(Caution(code=mark, text=text.format(fills=_fills(marked)), fills=marked))
+        marked = [fill for fill in fills if mark in fill.marks]
+        if mark == "possible_duplicate":
+            marked = _drop_revised_pairs(marked, revised)
+        if numbers := tuple(fill.no for fill in marked):
+            found.append(Caution(code=mark, text=text.format(fills=_fills(numbers)), fills=numbers))
     return tuple(found)
+
+
+def _find_revised_pairs(fills: Sequence[Fill]) -> tuple[int, ...]:
+    """Return the numbers of the superseded fills and of their revisions."""
+    superseded = [fill for fill in fills if "superseded" in fill.marks]
+    revisions = {fill.same_as for fill in superseded if fill.same_as}
+    return tuple(sorted(revisions | {fill.no for fill in superseded}))
+
+
+def _drop_revised_pairs(duplicates: Sequence[Fill], revised: Collection[int]) -> list[Fill]:
+    """Leave out the superseded fills and their revisions, except a revision that a third record may repeat."""
+    others = [fill for fill in duplicates if fill.no not in revised]
+    named = {fill.no for fill in others} | {fill.same_as for fill in others}
+    return [fill for fill in duplicates if fill.no in named]
 
 
 def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:

@@ -33,7 +33,8 @@ _Drug = tuple[str, str]
 
 def facts_of(found: Sequence[Dispensed], fills: Sequence[Fill], span: Span) -> list[Fact]:
     """Return the drugs that were last used together within the span. ``fills`` are the report's for ``found``."""
-    drugs = [(fill, set(_drugs_in(dispensed))) for dispensed, fill in zip(found, fills, strict=True)]
+    listed = zip(found, fills, strict=True)
+    drugs = [(fill, set(_drugs_in(dispensed))) for dispensed, fill in listed if not dispensed.supply.is_superseded]
     rules: Mapping[str, tuple[set[str], Callable[[Collection[_Drug]], str]]] = {
         "several_sedatives": ({"sedative"}, _several_sedatives),
         "treatment_with_opioid": ({"treatment", "opioid"}, _treatment_with_opioid),

@@ -164,7 +164,16 @@ def _with_drugs(found: Sequence[Read], known: Knowledge, today: date, policy: Po
     """Return the supplies of one patient, in the same order. An early refill may wait for the supply before."""
     read = [(record, row, read_original(row["original"])) for record, row in found]
     supplies = [
-        supply_of(record, row["original"], fields, known, min(today, reported_on(row, policy.zone)), row["marks"])
+        supply_of(
+            record,
+            row["original"],
+            fields,
+            known,
+            min(today, reported_on(row, policy.zone)),
+            row["marks"],
+            said_at=row["said_at"],
+            revision=row["revision"],
+        )
         for record, row, fields in read
     ]
     used = {supply.key: supply for supply in with_refills(supplies)}

@@ -17,6 +17,7 @@ from handlers.reviews.clinical_alerts import Level, Rule, counted_days, levels_o
 from handlers.reviews.refills import WAITING_SHARE, with_refills
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history_report import Result
+from store.reviews.treatments import RecordKey
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,10 +107,32 @@ def _levels_in(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Polic
 def _reaching_if_repeated(
     rule: Rule, supplies: Sequence[Supply], times: Sequence[Reached], span: Span, policy: Policy
 ) -> list[Supply]:
-    """Return the fills that may be reported twice, if the threshold is reached another time when each record counts."""
+    """Return the fills that may be reported twice, if the threshold is reached another time when the other records count.
+
+    A superseded record and its revision are one fill, so they count instead of each other and never together.
+    """
     if not any(supply.is_repeat and counted_days(rule, supply.as_dispensed(), policy) for supply in supplies):
         return []
-    doubled = with_refills(supplies, counts_repeats=True)
+    readings = [[supply for supply in supplies if not supply.is_superseded]]
+    if revisions := {supply.same_as for supply in supplies if supply.is_superseded}:
+        readings.append([supply for supply in supplies if supply.key not in revisions])
+    unassessed: dict[RecordKey, Supply] = {}
+    for reading in readings:
+        doubled = with_refills(reading, counts_repeats=True)
+        for supply in _reaching_in_reading(rule, supplies, doubled, times, span, policy):
+            unassessed[supply.key] = supply
+    return list(unassessed.values())
+
+
+def _reaching_in_reading(
+    rule: Rule,
+    supplies: Sequence[Supply],
+    doubled: Sequence[Supply],
+    times: Sequence[Reached],
+    span: Span,
+    policy: Policy,
+) -> list[Supply]:
+    """Return the paired fills that make the placed supplies ``doubled`` reach the threshold at another time."""
     known = [(time.first_on, time.last_on) for time in times]
     runs = [(run[0].first_on, run[-1].last_on) for run in reached(_levels_in(span, rule, doubled, policy))]
     further = [run for run in runs if not _meets_any(run, known)]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import date
-from itertools import product
 from typing import NamedTuple
 
 from handlers.patients.lookup import PatientLookup
@@ -13,20 +13,24 @@ from handlers.patients.namesakes import differing_in
 from handlers.patients.originals import patient_text
 from handlers.patients.together import counted_together
 from handlers.program.policy import Policy
-from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of, counted_days, switched_on
+from handlers.reviews.alert_episodes import CountedFills, Origin, find_prescriber_alerts
+from handlers.reviews.clinical_alerts import switched_on
 from handlers.reviews.doubted_fills import at_higher_dose
 from handlers.reviews.refills import with_refills
+from handlers.reviews.revisions import find_revised_fills, find_superseded
 from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_for_alerts
 from handlers.reviews.treatments import plus
+from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction
 from store.dispensing.drugs import knowledge_of
 from store.dispensing.extracts import is_imported
 from store.patients import alerts
+from store.patients.alert_notices import Risk, is_news
 from store.patients.alerts import Basis, Crossing
 from store.reviews import further_numbers, supplies, treatments
 from store.reviews.treatments import RETURNED, RecordKey, Treatment, month_of
 
-_SCHEDULES_EDITION, _ALERTS_EDITION = "2", "3"
+_SCHEDULES_EDITION, _ALERTS_EDITION = "3", "4"
 
 
 class _Fill(NamedTuple):
@@ -41,6 +45,12 @@ class _Fill(NamedTuple):
     is_imported: bool
     is_earlier: bool
 
+    @property
+    def origin(self) -> Origin:
+        if self.is_imported:
+            return "imported"
+        return "before_upgrade" if self.is_earlier else "new"
+
 
 class _Group(NamedTuple):
     """The fills of persons who count together. With ``has_doubted_fill``, some are counted at a dose that they may hide."""
@@ -51,6 +61,14 @@ class _Group(NamedTuple):
     has_doubted_fill: bool = False
 
 
+class _GroupAlert(NamedTuple):
+    """An alert that one group reaches for one prescriber."""
+
+    crossing: Crossing
+    group: _Group
+    risk: Risk
+
+
 def rules_of(policy: Policy) -> str:
     """Return the editions of the rules that a site uses. If one changes, every patient is counted again."""
     return f"{_SCHEDULES_EDITION}.{_ALERTS_EDITION}" if any(switched_on(policy)) else _SCHEDULES_EDITION
@@ -59,9 +77,24 @@ def rules_of(policy: Policy) -> str:
 async def crossings_of(
     tx: Transaction, whose: PatientLookup, since: Mapping[str, str], courses: Iterable[Treatment], policy: Policy
 ) -> list[Crossing]:
-    """Return the crossings of ``crossings_with_bases`` that begin an alert."""
-    found = await crossings_with_bases(tx, whose, since, courses, policy)
-    return sorted(crossing for crossing, basis in found.items() if basis.fills != "continued")
+    """Return the crossings of ``crossings_with_bases``, in order."""
+    return sorted(await crossings_with_bases(tx, whose, since, courses, policy))
+
+
+async def find_recount_days(
+    tx: Transaction, since: Mapping[str, str], policy: Policy, linked: Collection[str] = ()
+) -> Mapping[str, str]:
+    """Return the day from which each patient's alerts must be counted. An empty day means from the first record.
+
+    An ongoing alert may have begun any number of short gaps ago, and its doses since then decide what is a rise.
+    The ``linked`` patients may be one person with another of them, so they may continue each other's alerts.
+    """
+    if not any(switched_on(policy)) or not any(since.values()):
+        return since
+    ongoing = await alerts.find_ongoing(tx, since)
+    if not ongoing.isdisjoint(linked):
+        ongoing.update(linked)
+    return {**since, **dict.fromkeys(ongoing, "")}
 
 
 async def crossings_with_bases(
@@ -85,12 +118,16 @@ async def crossings_with_bases(
             earliest[course.patient_id] = min(earliest[course.patient_id], course.began_on)
     earliest |= dict.fromkeys(linked, min((earliest[patient] for patient in linked), default=""))
     groups = await _groups(tx, await _fills_since(tx, whose, earliest, policy))
+    groups = [_drop_superseded(group) for group in groups]
     if policy.alert_daily_mme:
         groups += [doubted for group in groups if (doubted := _with_doubted_fills(group))]
+    group_alerts: list[_GroupAlert] = []
+    for group in groups:
+        group_alerts += _find_group_alerts(group, since, policy)
     return {
-        crossing: basis
-        for crossing, basis in _crossings(groups, since, policy)
-        if crossing.raised_on >= since[crossing.patient_id]
+        alert.crossing: _basis_of(alert)
+        for alert in _merge_repeated_alerts(group_alerts)
+        if alert.crossing.raised_on >= since[alert.crossing.patient_id]
     }
 
 
@@ -108,13 +145,13 @@ async def _fills_since(
     }
     known = await knowledge_of(tx, {ndc for _, record in owned.values() for ndc in record.products})
     sent, earlier_seq, zone = await supplies.as_sent(tx, owned), await alerts.earlier_seq(tx), policy.zone
-    return {
-        key: _Fill(
-            patient, supply, row, is_imported(row["said_at"]) or RETURNED in row["marks"], row["seq"] <= earlier_seq
-        )
-        for key, (patient, record) in owned.items()
-        if (row := sent.get(key)) is not None and (supply := supply_for_alerts(record, row, known, zone))
-    }
+    fills = {}
+    for key, (patient, record) in owned.items():
+        row = sent.get(key)
+        if row is not None and (supply := supply_for_alerts(record, row, known, zone, said_at=row["said_at"])):
+            counts_as_imported = is_imported(row["said_at"]) or RETURNED in row["marks"]
+            fills[key] = _Fill(patient, supply, row, counts_as_imported, is_earlier=row["seq"] <= earlier_seq)
+    return fills
 
 
 async def _groups(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> list[_Group]:
@@ -134,6 +171,14 @@ async def _groups(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> list[_Gr
     return groups + [_Group([patient], rest) for patient, rest in by_patient.items() if rest]
 
 
+def _drop_superseded(group: _Group) -> _Group:
+    """Return the group without the records that a revision supersedes. They cause no alert, not even an uncertain one."""
+    superseded = find_superseded(find_revised_fills([fill.supply for fill in group.fills.values()]))
+    if not superseded:
+        return group
+    return group._replace(fills={key: fill for key, fill in group.fills.items() if key not in superseded})
+
+
 def _with_doubted_fills(group: _Group) -> _Group | None:
     """Return the group with the doses that its doubted fills may hide; None if it has no such fill."""
     higher = at_higher_dose([fill.supply for fill in group.fills.values()])
@@ -150,78 +195,75 @@ def _is_written_alike(fills: Collection[_Fill]) -> bool:
     return len({(entry.traits, entry.zip, entry.original("PAT12")) for entry in entries}) == 1
 
 
-def _crossings(groups: Iterable[_Group], since: Mapping[str, str], policy: Policy) -> Iterator[tuple[Crossing, Basis]]:
-    """Yield each alert once for a prescriber, however many groups reach it. On one day, a group without doubt goes first.
+def _find_group_alerts(group: _Group, since: Mapping[str, str], policy: Policy) -> Iterator[_GroupAlert]:
+    """Yield the alerts of one group.
 
-    An alert that needs a doubted fill holds back no later one that does not.
+    An alert is stored under the patient for whom the prescriber wrote, so that nobody learns the name in another record.
     """
-    found = [(alert, group, crossings) for group in groups for alert, crossings in _of_group(group, since, policy)]
-    found.sort(
-        key=lambda entry: (entry[0].raised_on, entry[1].has_doubted_fill, entry[1].is_doubtful, entry[1].persons)
-    )
-    runs_until: dict[tuple[str, str, str, bool], date] = {}
-    for alert, group, crossings in found:
-        told = set()
-        for prescriber, person, is_doubted in product(alert.prescribers, group.persons, {group.has_doubted_fill, True}):
-            last_on = runs_until.get((alert.rule, prescriber, person, is_doubted), date.min)
-            if is_doubted == group.has_doubted_fill and last_on >= alert.raised_on:
-                told.add(prescriber)
-            runs_until[alert.rule, prescriber, person, is_doubted] = max(last_on, alert.last_on)
-        yield from ((crossing, basis) for crossing, basis in crossings if crossing.prescriber not in told)
-
-
-def _of_group(
-    group: _Group, since: Mapping[str, str], policy: Policy
-) -> Iterator[tuple[ClinicalAlert, list[tuple[Crossing, Basis]]]]:
-    """Yield the alerts that last until the patients' day or longer, each with its crossings.
-
-    A crossing stands under the patient for whom the prescriber wrote. So nobody learns the name in another record.
-    """
-    raised = _alerts_of(group.fills, policy)
+    dispensed = [fill.supply for fill in group.fills.values()]
+    rules = list(switched_on(_within_reach(dispensed, policy)))
     if group.has_doubted_fill:
-        raised = [alert for alert in raised if alert.rule == "daily_mme"]
-    if not raised:
+        rules = [rule for rule in rules if rule == "daily_mme"]
+    if not rules or not dispensed:
         return
-    fills = group.fills.values()
-    first_day = min(since[fill.patient_id] for fill in fills)
-    is_plain = len({fill.patient_id for fill in fills}) == 1 and not any(fill.is_earlier for fill in fills)
-    placed = [] if is_plain else with_refills(fill.supply for fill in fills)
-    written_for = {fill.supply.prescriber: fill.patient_id for fill in fills}
-    for alert in (alert for alert in raised if alert.last_on.isoformat() >= first_day):
-        counted = [(day, group.fills[supply.key]) for day, supply in _starts(alert, placed, policy)]
-        patients = written_for | {fill.supply.prescriber: fill.patient_id for _, fill in reversed(counted)}
-        new_days = (day for day, fill in counted if not fill.is_earlier and not fill.is_imported)
-        new_on = alert.raised_on if is_plain else next(new_days, None)
-        bases = {new_on: Basis(group.is_doubtful, "continued", group.has_doubted_fill)} if new_on else {}
-        bases[alert.raised_on] = Basis(
-            group.is_doubtful, "new" if new_on == alert.raised_on else "earlier", group.has_doubted_fill
-        )
-        crossings = [
-            (Crossing(patients[prescriber], alert.rule, day.isoformat(), prescriber), basis)
-            for prescriber, (day, basis) in product(alert.prescribers, bases.items())
-        ]
-        yield alert, crossings
+    counted = CountedFills(
+        persons=frozenset(group.persons),
+        supplies=with_refills(dispensed),
+        origins={key: fill.origin for key, fill in group.fills.items()},
+        is_certain=not group.is_doubtful and not group.has_doubted_fill,
+    )
+    first_day = min(since[fill.patient_id] for fill in group.fills.values())
+    first_on = date.fromisoformat(first_day) if first_day else date.min
+    for rule in rules:
+        for alert in find_prescriber_alerts(rule, counted, policy, first_on):
+            patient_id = group.fills[alert.supply.key].patient_id
+            crossing = Crossing(patient_id, rule, alert.raised_on.isoformat(), alert.supply.prescriber)
+            yield _GroupAlert(crossing, group, alert.risk)
 
 
-def _alerts_of(fills: Mapping[RecordKey, _Fill], policy: Policy) -> list[ClinicalAlert]:
-    """Return the alerts without those that imported fills alone caused: the earlier system has told of them.
+def _merge_repeated_alerts(group_alerts: Iterable[_GroupAlert]) -> list[_GroupAlert]:
+    """Keep one alert for each prescriber and risk, however many groups reach it. On one day, a certain alert goes first."""
+    merged: list[_GroupAlert] = []
+    indexes_by_recipient: dict[tuple[str, str], list[int]] = defaultdict(list)
+    for alert in sorted(group_alerts, key=_alert_order):
+        indexes = indexes_by_recipient[alert.crossing.rule, alert.crossing.prescriber]
+        repeated = next((index for index in reversed(indexes) if _is_repetition(alert, merged[index].risk)), None)
+        if repeated is None:
+            indexes.append(len(merged))
+            merged.append(alert)
+        else:
+            merged[repeated] = merged[repeated]._replace(risk=_extend_risk(merged[repeated].risk, alert.risk))
+    return merged
 
-    Such an alert is raised on the first day on which a fill that was sent here counts, if the threshold is still crossed.
-    """
-    found = [fill.supply for fill in fills.values()]
-    policy = _within_reach(found, policy)
-    if not any(switched_on(policy)):
-        return []
-    if not any(fill.is_imported for fill in fills.values()):
-        return alerts_of(found, policy)
-    own = [supply for supply in with_refills(found) if not fills[supply.key].is_imported]
-    raised = []
-    for alert in alerts_of(found, policy) if own else ():
-        if starts := _starts(alert, own, policy):
-            raised_on = starts[0][0]
-            prescribers = alert.prescribers | {supply.prescriber for day, supply in starts if day == raised_on}
-            raised.append(ClinicalAlert(alert.rule, raised_on, prescribers, alert.last_on))
-    return raised
+
+def _alert_order(alert: _GroupAlert) -> tuple[str, bool, bool, Sequence[str]]:
+    return alert.crossing.raised_on, alert.group.has_doubted_fill, alert.group.is_doubtful, alert.group.persons
+
+
+def _is_repetition(alert: _GroupAlert, earlier: Risk) -> bool:
+    if earlier.persons.isdisjoint(alert.risk.persons):
+        return False
+    if not is_short_gap(earlier.last_on, date.fromisoformat(alert.crossing.raised_on)):
+        return False
+    return not is_news(alert.risk, notified_mme_tenths=earlier.mme_tenths, was_certain=earlier.is_certain)
+
+
+def _extend_risk(risk: Risk, repetition: Risk) -> Risk:
+    new_fill_days = [day for day in (risk.new_fill_on, repetition.new_fill_on) if day is not None]
+    return replace(
+        risk,
+        persons=risk.persons | repetition.persons,
+        last_on=max(risk.last_on, repetition.last_on),
+        continued_on=max(risk.continued_on, repetition.continued_on),
+        new_fill_on=max(new_fill_days, default=None),
+    )
+
+
+def _basis_of(alert: _GroupAlert) -> Basis:
+    basis = Basis(alert.group.is_doubtful, "new", alert.group.has_doubted_fill, alert.risk)
+    if not alert.risk.predates_upgrade:
+        return basis
+    return basis._replace(fills="earlier" if alert.risk.new_fill_on is None else "continued")
 
 
 def _within_reach(found: Sequence[Supply], policy: Policy) -> Policy:
@@ -234,15 +276,3 @@ def _within_reach(found: Sequence[Supply], policy: Policy) -> Policy:
     elif not any(supply.holds("benzodiazepine") for supply in found):
         off["alert_opioid_with_benzodiazepine"] = False
     return policy.model_copy(update=off)
-
-
-def _starts(alert: ClinicalAlert, placed: Iterable[Supply], policy: Policy) -> list[tuple[date, Supply]]:
-    """Return the supplies that count while an alert lasts, each with its first day in it, the earliest first."""
-    starts = [
-        (max(days[0], alert.raised_on), supply)
-        for supply in placed
-        if (days := counted_days(alert.rule, supply, policy))
-        and days[0] <= alert.last_on
-        and alert.raised_on <= days[1]
-    ]
-    return sorted(starts, key=lambda start: start[0])

@@ -7,12 +7,14 @@ corrected the strength too.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from handlers.reviews.revisions import find_revised_fills, find_superseded
 from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.treatments import DAY
+from store.reviews.treatments import RecordKey
 
 _REUSES_MIN: Final = 3
 """A number that comes back so often, after a week or when a refill is due, is reused. A mistake does not keep such a rhythm."""
@@ -25,17 +27,42 @@ def with_repeats_marked(supplies: list[Supply]) -> list[Supply]:
     """Return the supplies, which are in the order received, with ``same_as`` and ``is_repeat``."""
     if len({(supply.key[1], supply.key[3]) for supply in supplies}) == len(supplies):
         return supplies
-    places_by_fill: dict[tuple[object, ...], list[int]] = defaultdict(list)
-    for place, supply in enumerate(supplies):
-        _, number, _, fill_number, _, partial_fill = supply.key
-        if not partial_fill:
-            places_by_fill[number, fill_number, supply.prescriber, supply.same_medicine].append(place)
+    revised_fills = find_revised_fills(supplies)
+    superseded = find_superseded(revised_fills)
     marked = list(supplies)
-    for places in places_by_fill.values():
-        if len(places) > 1:
-            for place, supply in zip(places, _marked([supplies[place] for place in places]), strict=True):
-                marked[place] = supply
+    for indexes in _group_alike(supplies, revised_fills, superseded):
+        for index, supply in zip(indexes, _marked([supplies[index] for index in indexes]), strict=True):
+            marked[index] = supply
+    older_by_revision = {revision: older for older, revision in superseded.items()}
+    for index, supply in enumerate(marked):
+        if supply.key in superseded:
+            marked[index] = replace(supply, same_as=superseded[supply.key], is_repeat=True, is_superseded=True)
+        elif supply.key in older_by_revision and supply.same_as is None:
+            marked[index] = replace(supply, same_as=older_by_revision[supply.key])
     return marked
+
+
+def _group_alike(
+    supplies: Sequence[Supply], revised_fills: Sequence[Sequence[Supply]], superseded: Collection[RecordKey]
+) -> list[list[int]]:
+    """Return the indexes of each set of records that may be one fill, without the superseded records.
+
+    Partial fills and the fills of different prescribers are separate, unless a revision may have corrected one to the other.
+    """
+    newest_by_key: dict[RecordKey, Supply] = {}
+    for records in revised_fills:
+        newest_by_key.update((record.key, records[-1]) for record in records)
+    groups: dict[tuple[object, ...], list[int]] = defaultdict(list)
+    for index, supply in enumerate(supplies):
+        if supply.key in superseded:
+            continue
+        newest = newest_by_key.get(supply.key, supply)
+        _, number, _, fill_number, _, partial_fill = newest.key
+        if not partial_fill:
+            groups[number, fill_number, newest.prescriber, newest.same_medicine].append(index)
+        elif supply.key in newest_by_key:
+            groups[newest.key].append(index)
+    return [indexes for indexes in groups.values() if len(indexes) > 1]
 
 
 def _marked(alike: Sequence[Supply]) -> Iterator[Supply]:
@@ -63,6 +90,7 @@ def on_uncovered_days(repeats: Sequence[Supply], placed: Sequence[Supply]) -> It
     """Yield the repeats with their ``own_days``: the first run of days on which nothing else of that medicine counts.
 
     Either record of a pair may be the true one, so the days that only the repeat covers are no days without the drug.
+    A record that a revision supersedes gets no days.
     """
     first_on = min(repeat.starts_on for repeat in repeats)
     length = (max(repeat.ends_on for repeat in repeats) - first_on).days + 1
@@ -77,7 +105,7 @@ def on_uncovered_days(repeats: Sequence[Supply], placed: Sequence[Supply]) -> It
             days[start:stop] = b"\1" * (stop - start)
     for repeat in repeats:
         days, (start, stop) = covered[repeat.same_medicine], offsets(repeat)
-        if (start := days.find(0, start, stop)) < 0:
+        if repeat.is_superseded or (start := days.find(0, start, stop)) < 0:
             yield repeat
             continue
         stop = taken if (taken := days.find(1, start, stop)) >= 0 else stop

@@ -20,6 +20,7 @@ from messages.history_report import UNKNOWN_DAYS_MAX
 from store.contract import Row, as_moment
 from store.dispensing.drugs import Drug, Knowledge
 from store.dispensing.extracts import real_time_of
+from store.dispensing.repeats import RecordVersion
 from store.reviews.treatments import PatientRecord, RecordKey
 
 SOLD_DAYS_MAX: Final = 90
@@ -36,6 +37,9 @@ _DOUBTED_DAYS: Final = 30
 """A doubted supply counts for the customary month. Its other days prove nothing."""
 _TREATMENT_MARK: Final = "exempt:treatment"
 _NO_DOSE: Final = Dose(None, None)
+_NEW_RECORD: Final = RecordVersion()
+_REVISION_CODES: Final = ("01", "REVISE")
+"""DSP01 of a revision, in a file and in JSON."""
 _GRAMS: Final = "03"
 _SCHEDULES: Final = MappingProxyType({"01": "I", "02": "II", "03": "III", "04": "IV", "05": "V"})
 
@@ -62,6 +66,8 @@ class Supply:
         same_as: Another record that may be the same fill.
         is_repeat: Whether that other record counts for both. This one then counts only on its ``own_days``, if it has any.
         paced_days: For a doubted supply, the days for which the doubted one before it has lasted.
+        version: When the record was last reported, and whether as a revision.
+        is_superseded: Whether ``same_as`` is a revision of it with another quantity. It then counts on no day.
     """
 
     key: RecordKey
@@ -83,6 +89,8 @@ class Supply:
     is_repeat: bool = False
     own_days: tuple[date, date] | None = None
     paced_days: int = 0
+    version: RecordVersion = _NEW_RECORD
+    is_superseded: bool = False
     days: int = field(init=False)
     """The days' supply, as far as it is believed."""
     ends_on: date = field(init=False)
@@ -102,7 +110,7 @@ class Supply:
         return Supply(
             self.key, self.prescriber, self.filled_on, starts_on, self.days_supply, self.drugs, self.product, self.kind,
             self.sold_on, self.dose, self.is_unknown, days_early, days_cut, days_saved, self.is_from_program, self.same_as,
-            paced_days=self.paced_days,
+            paced_days=self.paced_days, version=self.version,
         )  # fmt: skip
 
     def as_dispensed(self) -> Supply:
@@ -230,9 +238,20 @@ def may_count(record: PatientRecord, day: str, window_days: int) -> bool:
 
 
 def supply_of(
-    record: PatientRecord, text: str, fields: Original, known: Knowledge, today: date = date.max, marks: str = ""
+    record: PatientRecord,
+    text: str,
+    fields: Original,
+    known: Knowledge,
+    today: date = date.max,
+    marks: str = "",
+    *,
+    said_at: str = "",
+    revision: int = 1,
 ) -> Supply:
-    """Return the supply of a record. ``text`` is the record as it was sent, ``fields`` reads it, and ``marks`` are its own."""
+    """Return the supply of a record. ``text`` is the record as it was sent, and ``fields`` reads it.
+
+    ``marks``, ``said_at`` and ``revision`` are the stored record's columns.
+    """
     kind = _KINDS.get(fields("DSP07"), "ndc")
     products = record.products if kind in ("ndc", "compound") else ()
     drugs = tuple(completed(known.monitored[ndc]) for ndc in products if ndc in known.monitored)
@@ -248,21 +267,35 @@ def supply_of(
     sold_on = day_in(fields("DSP17"))
     if sold_on is not None and not filled_on <= sold_on <= min(today, filled_on + DAY * SOLD_DAYS_MAX):
         sold_on = None
+    version = RecordVersion(said_at, is_revision=fields("DSP01") in _REVISION_CODES, is_first=revision == 1)
     return Supply(
         record.key, record.prescriber, filled_on, sold_on or filled_on, record.days_supply, drugs, record.product_id,
         kind, sold_on, dose, is_unknown=not is_known and kind != "cannabis", is_from_program=is_from_program,
+        version=version,
     )  # fmt: skip
 
 
-def supply_for_alerts(record: PatientRecord, row: Row, known: Knowledge, zone: tzinfo) -> Supply | None:
+def supply_for_alerts(
+    record: PatientRecord, row: Row, known: Knowledge, zone: tzinfo, *, said_at: str = ""
+) -> Supply | None:
     """Return the supply of a record if e-mailed alerts count it. ``row`` is the record as it was sent.
 
     They ignore animals and exempt records (rule 43), except a treatment program's methadone.
+    ``said_at`` is the time of the record's transaction, which tells a revision from the record that it supersedes.
     """
     if not record.has_duty and (_TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
         return None
     text = row["original"]
-    supply = supply_of(record, text, read_original(text), known, reported_on(row, zone), row["marks"])
+    supply = supply_of(
+        record,
+        text,
+        read_original(text),
+        known,
+        reported_on(row, zone),
+        row["marks"],
+        said_at=said_at,
+        revision=row["revision"],
+    )
     return supply if record.has_duty or supply.is_clinic_methadone else None
 
 

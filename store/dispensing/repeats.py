@@ -3,12 +3,23 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from store.contract import Transaction
 from store.dispensing.dispensations import Identity, identity_in
 from store.fields import read, read_one
+
+_PATIENT_COLUMNS = (
+    "patient_last_name",
+    "patient_first_name",
+    "patient_born_on",
+    "patient_gender",
+    "patient_zip",
+    "species",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +43,47 @@ class StoredFill:
     patient_last_name: str
     patient_first_name: str
     patient_born_on: str
+
+
+class RecordVersion(NamedTuple):
+    """When and how a record got its current content.
+
+    Args:
+        said_at: The time of the transaction (rule 49).
+        is_revision: Whether it was sent as a revision (DSP01 = 01).
+        is_first: Whether its key had no earlier version.
+    """
+
+    said_at: str = ""
+    is_revision: bool = False
+    is_first: bool = True
+
+    @property
+    def order(self) -> tuple[str, bool]:
+        """The sort key, oldest first. Within one transaction, a revision that introduced its key is the newest."""
+        return self.said_at, self.is_revision and self.is_first
+
+    def revises(self, other: RecordVersion) -> bool:
+        """Return whether this is a revision that was made after another record."""
+        return self.is_revision and self.order > other.order
+
+
+@dataclass(frozen=True, slots=True)
+class ActiveRecord:
+    """An active record, with what tells whether another one is the same fill."""
+
+    identity: Identity
+    """The record's key (rule 48)."""
+    quantity: str
+    """The quantity in that key."""
+    product_id: str
+    """The NDC, or another product number."""
+    ingredients: str
+    """The NDCs of a compound, separated by spaces."""
+    patient: tuple[str, ...]
+    """Last name, first name, date of birth, gender, ZIP code and species."""
+    version: RecordVersion
+    """When and how it was last reported."""
 
 
 async def first_attempt(
@@ -64,3 +116,26 @@ async def unrevised(tx: Transaction, identities: Collection[Identity]) -> Mappin
     """Return those of these records that are active and were never revised."""
     rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
     return {identity_in(row): read(StoredFill, row) for row in rows}
+
+
+async def active_by_fill(tx: Transaction, identities: Collection[Identity]) -> list[list[ActiveRecord]]:
+    """Return the active records whose keys equal one of these in everything but the quantity, grouped by fill."""
+    fills = {_without_quantity(identity) for identity in identities}
+    rows = await tx.rows("repeats.active_of_fills", fills=json.dumps(list(fills))) if fills else ()
+    records: dict[Identity, list[ActiveRecord]] = defaultdict(list)
+    for row in rows:
+        record = ActiveRecord(
+            identity=identity_in(row),
+            quantity=row["quantity"],
+            product_id=row["product_id"],
+            ingredients=row["ingredients"],
+            patient=tuple(row[column] for column in _PATIENT_COLUMNS),
+            version=RecordVersion(row["said_at"], is_revision=row["basis"] == "revise", is_first=row["revision"] == 1),
+        )
+        records[_without_quantity(record.identity)].append(record)
+    return list(records.values())
+
+
+def _without_quantity(identity: Identity) -> Identity:
+    dispenser, number, filled_on, fill_number, _, partial_fill = identity
+    return dispenser, number, filled_on, fill_number, partial_fill

@@ -4,21 +4,22 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from types import MappingProxyType
 from typing import Literal, NamedTuple
 
 from messages.patient import PatientAlertPosted
+from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction, as_text
 from store.fields import read, read_one, run_with
 from store.operations.audit import Operator, record_act
 from store.paging import paged
 from store.patients import patients
+from store.patients.alert_notices import Notice, Risk, StoredAlert, decide_notices
 from store.reviews import further_numbers
 
-_MOVED_DAYS_MAX = 31  # A supply waits for at most a quarter of the one before, so this covers supplies of 120 days.
 _Series = tuple[str, str, str]  # patient, rule and prescriber
 
 
@@ -46,23 +47,15 @@ class Basis(NamedTuple):
 
     Args:
         is_doubtful: It holds only if records that are probably one person's are counted together.
-        fills: ``earlier`` if fills from before the upgrade alone crossed the threshold. ``continued`` is the first day on
-            which a later fill counts for such an alert.
+        fills: ``earlier`` if only fills from before the upgrade count, and ``continued`` if a later fill has joined them.
         has_doubted_fill: It holds only if an impossible days' supply is a month, or if two records of one number are two fills.
+        risk: The period and the dose of the alert. Without it, the alert concerns only the day on which it is raised.
     """
 
     is_doubtful: bool = False
     fills: Literal["new", "earlier", "continued"] = "new"
     has_doubted_fill: bool = False
-
-
-class _Notice(NamedTuple):
-    """The other columns of a clinical alert."""
-
-    noticed_on: str
-    is_doubtful: int
-    is_quiet: int
-    has_doubted_fill: int = 0
+    risk: Risk | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +126,16 @@ async def earlier_seq(tx: Transaction) -> int:
     return int(row["passed_seq"])
 
 
+async def find_ongoing(tx: Transaction, since: Mapping[str, str]) -> set[str]:
+    """Return the patients who have a clinical alert that a change on their day in ``since``, or later, could continue."""
+    ongoing = set()
+    for crossing, notice in (await _load_notices(tx, since)).items():
+        day = since[crossing.patient_id]
+        if not (day and notice.last_on) or is_short_gap(date.fromisoformat(notice.last_on), date.fromisoformat(day)):
+            ongoing.add(crossing.patient_id)
+    return ongoing
+
+
 async def replace_crossings(
     tx: Transaction,
     since: Mapping[str, str],
@@ -143,98 +146,82 @@ async def replace_crossings(
 ) -> None:
     """Replace the clinical alerts of patients. ``since`` names the first day for each patient.
 
-    An alert that exists already keeps the day on which it was found.
+    An alert that is no news to its prescriber keeps the day on which it was found, so it is not emailed again.
     """
-    rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(since)))
-    before = {Crossing._make(row[:4]): _Notice._make(row[4:]) for row in rows}
-    found = {crossing: bases.get(crossing, Basis()) for crossing in crossings}
-    known = await _after_new_numbers(tx, await _after_merges(tx, before, found), since, found)
-    after = _replaced(known, since, found, noticed_on.isoformat())
-    for gone, _ in sorted(before.items() - after.items()):
-        await tx.run("alerts.drop_clinical", **gone._asdict())
-    added = sorted(after.items() - before.items())
-    await tx.insert_all("alerts.raise_clinical", [(*crossing, *notice) for crossing, notice in added])
+    stored = await _load_notices(tx, since)
+    before = {
+        crossing: notice for crossing, notice in stored.items() if crossing.raised_on >= since[crossing.patient_id]
+    }
+    risks: dict[_Series, dict[date, Risk]] = defaultdict(dict)
+    for crossing in crossings:
+        raised_on = date.fromisoformat(crossing.raised_on)
+        basis = bases.get(crossing, Basis())
+        risks[_series(crossing)][raised_on] = basis.risk or _single_day_risk(raised_on, basis)
+    previous = await _group_by_current_series(tx, before, risks.keys())
+    after = {}
+    for series, series_risks in risks.items():
+        patient_id, rule, prescriber = series
+        for raised_on, notice in decide_notices(previous.get(series, ()), series_risks, noticed_on).items():
+            crossing = Crossing(patient_id, rule, raised_on.isoformat(), prescriber)
+            basis = bases.get(crossing, Basis())
+            after[crossing] = notice._replace(
+                is_doubtful=int(basis.is_doubtful), has_doubted_fill=int(basis.has_doubted_fill)
+            )
+    for crossing in sorted(before.keys() - after.keys()):
+        await tx.run("alerts.drop_clinical", **crossing._asdict())
+    changed = sorted(after.items() - before.items())
+    await tx.insert_all("alerts.put_clinical", [(*crossing, *notice) for crossing, notice in changed])
 
 
-async def _after_merges(
-    tx: Transaction, before: Mapping[Crossing, _Notice], found: Collection[Crossing]
-) -> dict[Crossing, _Notice]:
-    """Return the stored alerts, also under the patient into whom theirs was merged. So a merge sends none again."""
-    new = {crossing[1:] for crossing in found if crossing not in before}
-    moved = {}
-    for crossing, notice in before.items():
-        if crossing[1:] in new and crossing not in found:
-            merged = crossing._replace(patient_id=await patients.patient_of(tx, crossing.patient_id))
-            if merged in found:
-                moved[merged] = notice
-    return {**moved, **before}
+async def _load_notices(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, Notice]:
+    rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids)))
+    return {Crossing._make(row[:4]): Notice._make(row[4:]) for row in rows}
 
 
-async def _after_new_numbers(
-    tx: Transaction, before: Mapping[Crossing, _Notice], since: Mapping[str, str], found: Collection[Crossing]
-) -> dict[Crossing, _Notice]:
-    """Return the stored alerts, also as they are found after two numbers became one prescriber's. So none is sent again.
+def _single_day_risk(raised_on: date, basis: Basis) -> Risk:
+    return Risk(
+        persons=frozenset({raised_on.isoformat()}),  # so that it shares nothing with the alerts of other days
+        first_on=raised_on,
+        last_on=raised_on,
+        continued_on=raised_on,
+        new_fill_on=None if basis.fills == "earlier" else raised_on,
+        is_certain=not basis.is_doubtful and not basis.has_doubted_fill,
+    )
 
-    With one prescriber fewer, a patient may reach a threshold some days later, for the other prescribers too.
+
+async def _group_by_current_series(
+    tx: Transaction, stored: Mapping[Crossing, Notice], current: Collection[_Series]
+) -> dict[_Series, list[StoredAlert]]:
+    """Return the stored alerts under the patient and the prescriber that they belong to now.
+
+    So neither a merge of patients nor an additional DEA number makes an alert new.
     """
-    gone = sorted(old for old in before if old not in found and old.raised_on >= since[old.patient_id])
-    main = await further_numbers.counted_as(tx, {old.prescriber for old in gone})
-    patient_ids = {old.patient_id for old in gone if main.get(old.prescriber, old.prescriber) != old.prescriber}
-    new: dict[_Series, list[Crossing]] = defaultdict(list)
-    for crossing in sorted(found, reverse=True):
-        if crossing.patient_id in patient_ids and crossing not in before:
-            new[_series(crossing)].append(crossing)
-    moved = {}
-    for old in gone:
-        renamed = old._replace(prescriber=main.get(old.prescriber, old.prescriber))
-        if successor := _take_near(new[_series(renamed)], renamed):
-            moved[successor] = before[old]
-    return {**moved, **before}
-
-
-def _replaced(
-    before: Mapping[Crossing, _Notice], since: Mapping[str, str], found: Mapping[Crossing, Basis], today: str
-) -> dict[Crossing, _Notice]:
-    """Return the alerts after counting. Fills from before the upgrade cause no further e-mail by themselves.
-
-    Their alert takes the place of one that has gone, because the new rules may have moved its day. That one's e-mail is sent
-    or still due. Any other is quiet, and is told when a later fill continues it.
-    """
-    after = {crossing: notice for crossing, notice in before.items() if crossing.raised_on < since[crossing.patient_id]}
-    gone: dict[_Series, list[Crossing]] = defaultdict(list)
-    for crossing in sorted(before.keys() - after.keys() - found.keys()):
-        gone[_series(crossing)].append(crossing)
-    for crossing, basis in sorted(found.items(), reverse=True):
-        notice = before.get(crossing)
-        if notice is None and basis.fills == "earlier":
-            moved = _take_near(gone[_series(crossing)], crossing)
-            notice = before[moved] if moved else _Notice(today, 0, is_quiet=1)
-        elif notice is None or (notice.is_quiet and basis.fills != "earlier"):
-            notice = _Notice(today, 0, is_quiet=0)
-        after[crossing] = notice._replace(
-            is_doubtful=int(basis.is_doubtful), has_doubted_fill=int(basis.has_doubted_fill)
-        )
-    is_untold: dict[_Series, int] = {}
-    for crossing, notice in sorted(after.items()):
-        is_continued = crossing in found and found[crossing].fills == "continued"
-        if is_continued and crossing not in before and not is_untold.get(_series(crossing)):
-            del after[crossing]
-        is_untold[_series(crossing)] = notice.is_quiet
-    return after
+    vanished = [crossing for crossing in stored if _series(crossing) not in current]
+    main_numbers = await further_numbers.counted_as(tx, {crossing.prescriber for crossing in vanished})
+    alerted = {(rule, prescriber) for _, rule, prescriber in current}
+    grouped: dict[_Series, list[StoredAlert]] = defaultdict(list)
+    for crossing, notice in stored.items():
+        patient_id, rule, prescriber = _series(crossing)
+        prescriber = main_numbers.get(prescriber, prescriber)
+        if (patient_id, rule, prescriber) not in current and (rule, prescriber) in alerted:
+            patient_id = await patients.patient_of(tx, patient_id)
+        grouped[patient_id, rule, prescriber].append(StoredAlert(date.fromisoformat(crossing.raised_on), notice))
+    return grouped
 
 
 def _series(crossing: Crossing) -> _Series:
     return crossing.patient_id, crossing.rule, crossing.prescriber
 
 
-def _take_near(gone: list[Crossing], crossing: Crossing) -> Crossing | None:
-    """Remove and return the latest of these alerts that may have moved to the day of another."""
-    day = date.fromisoformat(crossing.raised_on)
-    for candidate in reversed(gone):
-        if abs((date.fromisoformat(candidate.raised_on) - day).days) <= _MOVED_DAYS_MAX:
-            gone.remove(candidate)
-            return candidate
-    return None
+async def mark_sent(tx: Transaction, counts: Iterable[CrossingCount], *, raised_from: date) -> None:
+    """Record that an email has announced the alerts that ``crossing_counts`` has counted."""
+    for count in counts:
+        await tx.run(
+            "alerts.mark_sent",
+            prescriber=count.prescriber,
+            noticed_on=count.noticed_on.isoformat(),
+            raised_from=raised_from.isoformat(),
+        )
 
 
 async def crossing_counts(

@@ -28,16 +28,37 @@ WHERE state = 'posted' AND posted_at >= :from_at AND posted_at < :to_at AND no >
 
 -- name: clinical_of sqlite
 -- The clinical alerts of these patients.
-SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill FROM clinical_alerts
+SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill, continued_on, last_on,
+    notified_mme_tenths, was_certain, is_unsent
+FROM clinical_alerts
 WHERE patient_id IN (SELECT value FROM json_each(:patients))
 
 -- name: clinical_of postgres
-SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill FROM clinical_alerts
+SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill, continued_on, last_on,
+    notified_mme_tenths, was_certain, is_unsent
+FROM clinical_alerts
 WHERE patient_id = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:patients AS jsonb))))
 
 -- name: raise_clinical
 INSERT INTO clinical_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill)
 VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, :is_quiet, :has_doubted_fill)
+
+-- name: put_clinical
+-- Rule 29: Stores a clinical alert, or its current state.
+INSERT INTO clinical_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill,
+    continued_on, last_on, notified_mme_tenths, was_certain, is_unsent)
+VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, :is_quiet, :has_doubted_fill,
+    :continued_on, :last_on, :notified_mme_tenths, :was_certain, :is_unsent)
+ON CONFLICT (patient_id, rule, raised_on, prescriber) DO UPDATE SET noticed_on = excluded.noticed_on,
+    is_doubtful = excluded.is_doubtful, is_quiet = excluded.is_quiet, has_doubted_fill = excluded.has_doubted_fill,
+    continued_on = excluded.continued_on, last_on = excluded.last_on, notified_mme_tenths = excluded.notified_mme_tenths,
+    was_certain = excluded.was_certain, is_unsent = excluded.is_unsent
+
+-- name: mark_sent
+-- Rule 29: An email has announced the alerts that were found for a prescriber on a day.
+UPDATE clinical_alerts SET is_unsent = 0
+WHERE noticed_on = :noticed_on AND prescriber = :prescriber AND is_unsent = 1 AND is_quiet = 0
+    AND (raised_on >= :raised_from OR continued_on >= :raised_from)
 
 -- name: earlier_seq
 -- The last message whose records were judged by the rules of an earlier release.
@@ -53,7 +74,7 @@ WHERE patient_id = :patient_id AND rule = :rule AND raised_on = :raised_on AND p
 SELECT prescriber, noticed_on, count(*) AS alerts, CAST(sum(is_doubtful) AS bigint) AS doubtful,
     CAST(sum(has_doubted_fill) AS bigint) AS with_doubted_fill
 FROM clinical_alerts
-WHERE noticed_on >= :from_on AND noticed_on < :today AND raised_on >= :raised_from AND is_quiet = 0
+WHERE noticed_on >= :from_on AND noticed_on < :today AND (raised_on >= :raised_from OR continued_on >= :raised_from) AND is_quiet = 0
     AND (prescriber > :after_prescriber OR (prescriber = :after_prescriber AND noticed_on > :after_on))
 GROUP BY prescriber, noticed_on ORDER BY prescriber, noticed_on LIMIT :most
 

@@ -28,15 +28,11 @@ WHERE t.ends_on >= :today AND t.due_on <= :due_to
 ORDER BY mark LIMIT :most
 
 -- name: alerts
--- Rule 29: The clinical alerts of a prescriber since a day, the latest first. Each day on which alerts were found is one index search.
-WITH RECURSIVE days(day) AS (
-    SELECT min(noticed_on) FROM clinical_alerts WHERE noticed_on >= :alerts_since
-    UNION ALL
-    SELECT (SELECT min(noticed_on) FROM clinical_alerts WHERE noticed_on > days.day) FROM days WHERE days.day IS NOT NULL)
+-- Rule 29: The clinical alerts of a prescriber that were raised or continued since a day, the latest first.
 SELECT a.raised_on || ' ' || a.patient_id || ' ' || a.rule AS mark, a.patient_id, a.rule, a.raised_on, a.is_doubtful,
     a.has_doubted_fill
-FROM days CROSS JOIN clinical_alerts AS a
-WHERE a.noticed_on = days.day AND a.prescriber = :owner AND a.raised_on >= :alerts_since
+FROM clinical_alerts AS a
+WHERE a.prescriber = :owner AND (a.raised_on >= :alerts_since OR a.continued_on >= :alerts_since)
     AND a.raised_on || ' ' || a.patient_id || ' ' || a.rule < :after AND CAST(:only AS TEXT) IN ('', a.patient_id)
 ORDER BY mark DESC LIMIT :most
 

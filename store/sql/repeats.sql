@@ -48,3 +48,24 @@ FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) JOIN dispe
   AND d.fill_number = CAST(asked.value ->> 3 AS BIGINT) AND d.quantity = asked.value ->> 4
   AND d.partial_fill = CAST(asked.value ->> 5 AS BIGINT)
 WHERE d.state = 'active' AND d.basis = 'new'
+
+-- name: active_of_fills sqlite
+-- Check R32: The active records of some fills. Each item of the JSON list has the columns of the key without the quantity.
+-- Only 20 records of a fill are read, because somebody may report 50,000 under one number.
+SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.said_at, d.basis, d.revision,
+    d.product_id, d.ingredients, d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species
+FROM json_each(:fills) AS asked CROSS JOIN dispensations AS d
+WHERE d.rowid IN (
+    SELECT rowid FROM dispensations
+    WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1 AND filled_on = asked.value ->> 2
+      AND fill_number = asked.value ->> 3 AND partial_fill = asked.value ->> 4 AND state = 'active'
+    LIMIT 20)
+
+-- name: active_of_fills postgres
+SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill, d.said_at, d.basis, d.revision,
+    d.product_id, d.ingredients, d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender, d.patient_zip, d.species
+FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
+    SELECT * FROM dispensations
+    WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1 AND filled_on = asked.value ->> 2
+      AND fill_number = CAST(asked.value ->> 3 AS BIGINT) AND partial_fill = CAST(asked.value ->> 4 AS BIGINT) AND state = 'active'
+    LIMIT 20) AS d

@@ -1,0 +1,191 @@
+"""Join the days on which a threshold is reached into episodes, and find the prescribers to alert in each (rule 29).
+
+An episode continues across short gaps. It has one stage, and one more each time the daily MME rises by half.
+Each prescriber whose fill counts during a stage gets one alert for that stage.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date
+from operator import attrgetter
+from typing import Literal, NamedTuple
+
+from handlers.program.policy import Policy
+from handlers.reviews.clinical_alerts import Level, Rule, counted_days, levels_of, reached
+from handlers.reviews.supply import Supply
+from handlers.reviews.treatments import DAY
+from messages.values.alert_gaps import is_short_gap
+from store.patients.alert_notices import Risk, has_risen_by_half
+from store.reviews.treatments import RecordKey
+
+Origin = Literal["new", "before_upgrade", "imported"]
+"""Where a fill came from. Only a new fill causes an email, and imported fills alone cause no alert at all."""
+_Run = Sequence[Level]
+"""The levels of consecutive days on which the threshold is reached."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CountedFills:
+    """The fills of persons who count together."""
+
+    persons: frozenset[str]
+    """The ids of these persons."""
+    supplies: Sequence[Supply]
+    """Their supplies, as ``with_refills`` has placed them."""
+    origins: Mapping[RecordKey, Origin]
+    """The origin of each supply."""
+    is_certain: bool
+    """Whether neither a probable patient match nor a questionable fill is counted."""
+
+
+class PrescriberAlert(NamedTuple):
+    """An alert for the prescriber of ``supply``, which is that prescriber's first fill to count toward it."""
+
+    rule: Rule
+    raised_on: date
+    supply: Supply
+    risk: Risk
+
+
+class _Period(NamedTuple):
+    first_on: date
+    last_on: date
+
+
+class _Use(NamedTuple):
+    """Consecutive days on which a supply counts."""
+
+    first_on: date
+    last_on: date
+    supply: Supply
+    origin: Origin
+
+
+def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, since: date) -> Iterator[PrescriberAlert]:
+    """Yield the alerts of one rule. Days before ``since`` are ignored, unless the threshold is still reached then."""
+    supplies = fills.supplies
+    if rule != "opioid_with_benzodiazepine":
+        supplies = [supply for supply in supplies if not supply.is_clinic_methadone]
+    runs = [run for run in reached(levels_of(rule, supplies, policy)) if run[-1].last_on >= since]
+    if not runs:
+        return
+    uses = []
+    for supply in supplies:
+        if days := counted_days(rule, supply, policy):
+            uses.append(_Use(days[0], days[1], supply, fills.origins[supply.key]))
+    for episode in _join_runs(runs):
+        yield from _find_episode_alerts(rule, episode, uses, fills, policy)
+
+
+def _join_runs(runs: Iterable[_Run]) -> list[list[_Run]]:
+    episodes: list[list[_Run]] = []
+    last_on = date.min
+    for run in runs:
+        if not episodes or not is_short_gap(last_on, run[0].first_on):
+            episodes.append([])
+        episodes[-1].append(run)
+        last_on = run[-1].last_on
+    return episodes
+
+
+def _find_episode_alerts(
+    rule: Rule, runs: Sequence[_Run], uses: Iterable[_Use], fills: CountedFills, policy: Policy
+) -> Iterator[PrescriberAlert]:
+    levels, episode_uses = _skip_imported_days(runs, uses)
+    if not levels:
+        return
+    last_on = runs[-1][-1].last_on
+    doses = _find_stage_doses(levels) if rule == "daily_mme" else {levels[0].first_on: 0}
+    stages = _periods_from(list(doses), last_on)
+    for stage, stage_uses in zip(stages, _split_uses(episode_uses, stages), strict=True):
+        start_days = sorted(use.first_on for use in stage_uses)
+        new_fill_days = sorted(use.first_on for use in stage_uses if use.origin == "new")
+        for own_uses in _group_by_prescriber(stage_uses):
+            first_use = own_uses[0]
+            risk = Risk(
+                persons=fills.persons,
+                first_on=levels[0].first_on,
+                last_on=last_on,
+                continued_on=_find_latest_day(start_days, own_uses) or first_use.first_on,
+                new_fill_on=_find_latest_day(new_fill_days, own_uses),
+                mme_tenths=doses[stage.first_on],
+                is_certain=fills.is_certain,
+                predates_upgrade=first_use.first_on not in new_fill_days,
+                window_days=policy.alert_window_days,
+            )
+            yield PrescriberAlert(rule, first_use.first_on, first_use.supply, risk)
+
+
+def _skip_imported_days(runs: Sequence[_Run], uses: Iterable[_Use]) -> tuple[list[Level], list[_Use]]:
+    """Return the levels and uses of each run, from the first day on which a fill that was not imported counts.
+
+    The previous system has already announced what imported fills alone caused. The prescribers whose fills began a run are
+    kept, even if those fills have ended by then.
+    """
+    periods = [_Period(run[0].first_on, run[-1].last_on) for run in runs]
+    kept_levels = []
+    kept_uses = []
+    for run, run_uses in zip(runs, _split_uses(uses, periods), strict=True):
+        begins_on = min((use.first_on for use in run_uses if use.origin != "imported"), default=None)
+        if begins_on is None:
+            continue
+        # A level begins whenever a fill begins to count, so no level has to be cut.
+        kept_levels += [level for level in run if level.first_on >= begins_on]
+        for use in run_uses:
+            if use.last_on >= begins_on or use.first_on == run[0].first_on:
+                kept_uses.append(
+                    use._replace(first_on=max(use.first_on, begins_on), last_on=max(use.last_on, begins_on))
+                )
+    return kept_levels, kept_uses
+
+
+def _find_stage_doses(levels: Iterable[Level]) -> dict[date, int]:
+    """Return the first day of each stage, with that day's MME in tenths."""
+    doses = {}
+    stage_mme_tenths = 0
+    for level in levels:
+        mme_tenths = round(level.value * 10)
+        if has_risen_by_half(stage_mme_tenths, mme_tenths):
+            stage_mme_tenths = mme_tenths
+            doses[level.first_on] = mme_tenths
+    return doses
+
+
+def _periods_from(first_days: Sequence[date], last_on: date) -> list[_Period]:
+    last_days = [day - DAY for day in first_days[1:]] + [last_on]
+    return list(map(_Period, first_days, last_days))
+
+
+def _split_uses(uses: Iterable[_Use], periods: Sequence[_Period]) -> list[list[_Use]]:
+    """Return the part of each use that falls into each period. The periods are in order and do not overlap."""
+    first_days = [period.first_on for period in periods]
+    last_days = [period.last_on for period in periods]
+    parts: list[list[_Use]] = [[] for _ in periods]
+    for use in uses:
+        for index in range(bisect_left(last_days, use.first_on), bisect_right(first_days, use.last_on)):
+            first_on = max(use.first_on, first_days[index])
+            last_on = min(use.last_on, last_days[index])
+            parts[index].append(_Use(first_on, last_on, use.supply, use.origin))
+    return parts
+
+
+def _group_by_prescriber(uses: Iterable[_Use]) -> Iterable[list[_Use]]:
+    """Return the uses of each prescriber, the earliest first."""
+    by_prescriber: dict[str, list[_Use]] = defaultdict(list)
+    for use in sorted(uses, key=attrgetter("first_on")):
+        by_prescriber[use.supply.prescriber].append(use)
+    return by_prescriber.values()
+
+
+def _find_latest_day(sorted_days: Sequence[date], uses: Iterable[_Use]) -> date | None:
+    """Return the latest of these days that falls into one of the uses."""
+    days = []
+    for use in uses:
+        index = bisect_right(sorted_days, use.last_on) - 1
+        if index >= 0 and sorted_days[index] >= use.first_on:
+            days.append(sorted_days[index])
+    return max(days, default=None)

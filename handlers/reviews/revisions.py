@@ -1,0 +1,47 @@
+"""Find the records that a revision with another quantity supersedes (rules 49, 93).
+
+The quantity is part of a record's key, so both records stay active until the pharmacy voids one.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+
+from handlers.reviews.supply import Supply
+from store.reviews.treatments import RecordKey
+
+
+def find_revised_fills(supplies: Collection[Supply]) -> list[list[Supply]]:
+    """Return each set of one patient's records that differ in quantity and include a revision, the oldest record first."""
+    if not any(supply.version.is_revision for supply in supplies):
+        return []
+    records_by_fill: dict[tuple[object, ...], list[Supply]] = defaultdict(list)
+    for supply in supplies:
+        dispenser, number, filled_on, fill_number, _, partial_fill = supply.key
+        records_by_fill[dispenser, number, filled_on, fill_number, partial_fill, _identify_drug(supply)].append(supply)
+    revised_fills = []
+    for records in records_by_fill.values():
+        if len(records) > 1 and any(record.version.is_revision for record in records):
+            revised_fills.append(sorted(records, key=lambda record: record.version.order))
+    return revised_fills
+
+
+def find_superseded(revised_fills: Iterable[list[Supply]]) -> dict[RecordKey, RecordKey]:
+    """Return the key of each superseded record, with that of its revision.
+
+    If a fill has more than two records, it is unclear which one was revised, so none is superseded.
+    """
+    superseded = {}
+    for *older, newest in revised_fills:
+        if len(older) == 1 and newest.version.revises(older[0].version):
+            superseded[older[0].key] = newest.key
+    return superseded
+
+
+def _identify_drug(supply: Supply) -> tuple[object, ...]:
+    """Return the ingredient, strength, form and release, so that the manufacturer may differ; otherwise the product numbers."""
+    if supply.has_strength:
+        _prescriber, *drug = supply.same_drug
+        return tuple(drug)
+    return supply.product, frozenset(drug.ndc for drug in supply.drugs)

@@ -1,0 +1,179 @@
+"""Decide which clinical alerts are news to a prescriber, given what that prescriber was already notified of (rule 29).
+
+A late, revised or voided record can move the day of an alert, so alerts are compared by their periods and not by their days.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import Final, NamedTuple
+
+from messages.values.alert_gaps import is_short_gap
+
+EMAIL_PERIOD: Final = timedelta(days=7)
+"""An alert is emailed for this long after it was found, which covers missed runs. After that it is only listed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Risk:
+    """What one alert tells one prescriber, according to the current records."""
+
+    persons: frozenset[str]
+    """The persons whose fills were counted. Namesakes share a patient id, but not their alerts."""
+    first_on: date
+    """The first day on which the threshold was reached, before any short gaps."""
+    last_on: date
+    """The last day on which the threshold is reached, after any short gaps."""
+    continued_on: date
+    """The last day on which a fill began to count, while one of this prescriber's fills counted."""
+    new_fill_on: date | None
+    """The same for fills that were neither imported nor received before the last upgrade. Only those cause an email."""
+    mme_tenths: int = 0
+    """The daily MME when the alert began or last rose by half, in tenths. It is 0 for the other rules."""
+    is_certain: bool = True
+    """Whether the alert needs neither a probable patient match nor a questionable fill."""
+    predates_upgrade: bool = False
+    """Whether no new fill counted on the day on which the alert was raised."""
+    window_days: int = 90
+    """For how many days after ``continued_on`` the alert is listed and can be emailed."""
+
+
+class Notice(NamedTuple):
+    """The stored state of one alert. The fields are the columns of ``clinical_alerts`` after its key.
+
+    Args:
+        noticed_on: The day on which the alert became news. Its email is sent the next morning.
+        is_doubtful: The alert currently holds only if probable matches are one person.
+        is_quiet: The alert is listed, but gets no email of its own.
+        has_doubted_fill: The alert currently holds only if a questionable fill has a higher dose.
+        continued_on: As in ``Risk``. It is empty if an earlier release stored the alert.
+        last_on: As in ``Risk``. It is empty if an earlier release stored the alert.
+        notified_mme_tenths: The daily MME that the prescriber was notified of.
+        was_certain: Whether the prescriber was notified of a certain alert.
+        is_unsent: No email has announced this risk to the prescriber yet.
+    """
+
+    noticed_on: str
+    is_doubtful: int = 0
+    is_quiet: int = 0
+    has_doubted_fill: int = 0
+    continued_on: str = ""
+    last_on: str = ""
+    notified_mme_tenths: int = 0
+    was_certain: int = 0
+    is_unsent: int = 1
+
+
+class StoredAlert(NamedTuple):
+    """The day on which a stored alert was raised, and its state."""
+
+    raised_on: date
+    notice: Notice
+
+
+def has_risen_by_half(earlier_mme_tenths: int, mme_tenths: int) -> bool:
+    """Return whether a daily MME is at least one and a half times an earlier one."""
+    return mme_tenths > 0 and 2 * mme_tenths >= 3 * earlier_mme_tenths
+
+
+def is_news(risk: Risk, *, notified_mme_tenths: int, was_certain: bool) -> bool:
+    """Return whether an ongoing risk has become certain, or has risen by half, since the prescriber was notified.
+
+    An uncertain risk adds nothing to a certain alert, because its email would call the threshold itself into question.
+    """
+    if risk.is_certain != was_certain:
+        return risk.is_certain
+    return has_risen_by_half(notified_mme_tenths, risk.mme_tenths)
+
+
+def decide_notices(stored: Collection[StoredAlert], risks: Mapping[date, Risk], today: date) -> dict[date, Notice]:
+    """Return the state of each alert of one patient, rule and prescriber, by the day on which it is raised.
+
+    The latest alert is decided first. So if an alert and its rise are found together, the email counts only the rise.
+    """
+    previous = [_complete_released_alert(alert, risks) for alert in stored]
+    previous.sort(key=lambda alert: alert.notice.noticed_on)
+    moved = [alert for alert in previous if alert.raised_on not in risks]
+    notices = {}
+    for raised_on, risk in sorted(risks.items(), reverse=True):
+        same_day = [alert for alert in previous if alert.raised_on == raised_on]
+        covering = [alert for alert in previous if _covers(alert, risk, risks, today)]
+        predecessor = next((alert for alert in (*same_day, *moved) if alert in covering), None)
+        if predecessor is not None:
+            notice = predecessor.notice
+            moved = [alert for alert in moved if alert is not predecessor]
+        elif covering:
+            notice = covering[0].notice._replace(is_quiet=1)
+        else:
+            notice = _decide_unannounced(risk, same_day[0].notice if same_day else None, today)
+        notices[raised_on] = notice._replace(
+            continued_on=risk.continued_on.isoformat(),
+            last_on=risk.last_on.isoformat(),
+            # After a correction has lowered the dose, a later rise is measured from the corrected dose.
+            notified_mme_tenths=min(notice.notified_mme_tenths, risk.mme_tenths),
+        )
+        previous.append(StoredAlert(raised_on, notices[raised_on]))
+    return notices
+
+
+def _covers(alert: StoredAlert, risk: Risk, risks: Mapping[date, Risk], today: date) -> bool:
+    """Return whether the email of a stored alert, sent or still due, says all there is to say about a risk."""
+    notice = alert.notice
+    own_risk = risks.get(alert.raised_on)
+    if own_risk is not None and own_risk.persons.isdisjoint(risk.persons):
+        return False
+    if notice.is_unsent and not _is_email_due(notice, risk.window_days, today):
+        return False
+    if not _is_same_period(alert.raised_on, date.fromisoformat(notice.last_on), risk):
+        return False
+    return not is_news(risk, notified_mme_tenths=notice.notified_mme_tenths, was_certain=bool(notice.was_certain))
+
+
+def _is_same_period(first_on: date, last_on: date, risk: Risk) -> bool:
+    return is_short_gap(last_on, risk.first_on) and is_short_gap(risk.last_on, first_on)
+
+
+def _is_email_due(notice: Notice, window_days: int, today: date) -> bool:
+    is_recently_found = today - date.fromisoformat(notice.noticed_on) < EMAIL_PERIOD
+    is_listed = (today - date.fromisoformat(notice.continued_on)).days < window_days
+    return is_recently_found and is_listed and not notice.is_quiet
+
+
+def _decide_unannounced(risk: Risk, notice: Notice | None, today: date) -> Notice:
+    """Return the state of an alert that the prescriber does not know of. It is emailed if a new fill counts toward it."""
+    fresh = Notice(today.isoformat(), notified_mme_tenths=risk.mme_tenths, was_certain=int(risk.is_certain))
+    if risk.new_fill_on is None:
+        return notice or fresh._replace(is_quiet=1)
+    if notice is None or notice.is_quiet:
+        return fresh
+    if is_news(risk, notified_mme_tenths=notice.notified_mme_tenths, was_certain=bool(notice.was_certain)):
+        return fresh
+    # The email was never sent, usually because the prescriber had no account. Each further fill is another occasion.
+    return fresh if risk.new_fill_on.isoformat() > notice.continued_on else notice
+
+
+def _complete_released_alert(alert: StoredAlert, risks: Mapping[date, Risk]) -> StoredAlert:
+    """Fill in what an earlier release did not store. Its email counts for every dose from before the upgrade."""
+    raised_on, notice = alert
+    if notice.last_on:
+        return alert
+    doses = [0]
+    is_silent = bool(notice.is_quiet)
+    for day, risk in risks.items():
+        if not _is_same_period(raised_on, raised_on, risk):
+            continue
+        if risk.predates_upgrade or day <= max(raised_on, risk.first_on):
+            doses.append(risk.mme_tenths)
+        was_too_old_to_email = (date.fromisoformat(notice.noticed_on) - raised_on).days >= risk.window_days
+        is_silent = is_silent or was_too_old_to_email
+    completed = notice._replace(
+        is_quiet=int(is_silent),
+        continued_on=raised_on.isoformat(),
+        last_on=raised_on.isoformat(),
+        notified_mme_tenths=max(doses),
+        was_certain=int(not notice.is_doubtful and not notice.has_doubted_fill),
+        is_unsent=int(is_silent or notice.is_unsent),
+    )
+    return StoredAlert(raised_on, completed)
