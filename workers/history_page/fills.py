@@ -36,6 +36,14 @@ def drug_name(fill: Fill, *, is_brief: bool = False) -> str:
     return " ".join(filter(None, (name, fill.strength.replace(" ", "\u00a0"), form)))
 
 
+def group_by_product(fills: Iterable[Fill]) -> list[list[Fill]]:
+    """Return the fills of each product, so that a sentence names a product once."""
+    products: dict[str, list[Fill]] = defaultdict(list)
+    for fill in fills:
+        products[drug_name(fill)].append(fill)
+    return list(products.values())
+
+
 def amount(fill: Fill) -> str:
     """Write 240 mL. Pieces need no unit."""
     return fill.quantity if fill.unit in ("", "each") else f"{fill.quantity}\u00a0{fill.unit}"
@@ -80,6 +88,11 @@ def is_doubted(fill: Fill) -> bool:
     return "days_supply_doubted" in fill.marks
 
 
+def is_superseded(fill: Fill) -> bool:
+    """Return whether a revision with another quantity counts instead of this record."""
+    return "superseded" in fill.marks
+
+
 def kind(fill: Fill) -> str:
     """Write what the name of a product does not tell. The dose of an opioid tells what it is."""
     if fill.is_device:
@@ -116,7 +129,8 @@ def twice(fill: Fill) -> str:
     """Write that a fill may be reported twice, if that is so."""
     if "possible_duplicate" not in fill.marks:
         return ""
-    return "may be reported twice" + (f" (see fill\u00a0{fill.same_as})" if fill.same_as else "")
+    text = "may be reported twice" + (f" (see fill\u00a0{fill.same_as})" if fill.same_as else "")
+    return f"{text}, quantity since revised, not counted" if is_superseded(fill) else text
 
 
 def dose(fill: Fill) -> str:
@@ -141,7 +155,12 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
     if fill.filled_on < report.period.from_on:
         yield "filled before the period"
     # "Exempt" is about the clinic's duty to report. Beside its methadone it would read as a word on the drug.
-    said = ("possible_duplicate", "repeat", *(("treatment_program", "exempt") if is_treatment(fill) else ()))
+    said = (
+        "possible_duplicate",
+        "repeat",
+        "superseded",
+        *(("treatment_program", "exempt") if is_treatment(fill) else ()),
+    )
     if report.is_patients_copy:
         said += _ABOUT_REPORTING
     yield from (_MARKS.get(mark, mark) for mark in fill.marks if mark not in said)

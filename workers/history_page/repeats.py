@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from messages.history_report import Fill
+from workers.history_page.fills import is_superseded
 
 
 def repeats_in(fills: Sequence[Fill]) -> frozenset[int]:
@@ -17,6 +18,8 @@ def counted(in_use: Sequence[Fill], repeats: Collection[int]) -> list[Fill]:
     found: list[Fill] = []
     drugs: set[tuple[str, str]] = set()
     for fill in sorted(in_use, key=lambda fill: fill.no in repeats):
+        if is_superseded(fill):
+            continue
         if fill.no not in repeats or (fill.drug, fill.form) not in drugs:
             found.append(fill)
             drugs.add((fill.drug, fill.form))

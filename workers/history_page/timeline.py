@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
-from workers.history_page.fills import has_end, has_unknown_mme, is_treatment, last_end, may_end_on
+from workers.history_page.fills import has_end, has_unknown_mme, is_superseded, is_treatment, last_end, may_end_on
 from workers.history_page.labels import Label, spaced
 from workers.history_page.repeats import counted, repeats_in
 
@@ -149,7 +149,7 @@ def both_at_once(fills: Sequence[Fill], today: date) -> list[Run]:
     """Return the days until today with an opioid and a benzodiazepine."""
     days: dict[str, set[date]] = {"opioid": set(), "benzodiazepine": set()}
     for fill in fills:
-        if fill.drug_class in days:
+        if fill.drug_class in days and not is_superseded(fill):
             days[fill.drug_class].update(_days(fill.starts_on, min(fill.ends_on, today)))
     runs: list[Run] = []
     for day in sorted(days["opioid"] & days["benzodiazepine"]):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -20,7 +21,9 @@ from messages.history_report import (
     Similar,
     Thresholds,
 )
+from workers.history_page.earlier import describe_days
 from workers.history_page.fills import (
+    group_by_product,
     has_days,
     has_end,
     has_unknown_mme,
@@ -82,6 +85,26 @@ class Finding:
         """Return the number of fills of each prescriber, the most first."""
         names = [row.prescriber.name for row in self.causes]
         return {name: names.count(name) for name in sorted(set(names), key=lambda name: (-names.count(name), name))}
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierFinding:
+    """All past periods in which one rule's threshold was reached."""
+
+    highest: Finding
+    """The period with the highest value, or the latest of those. For an overlap, it is the latest period."""
+    days: str
+    """When the threshold was reached, in words."""
+
+
+@dataclass(frozen=True, slots=True)
+class CautionProduct:
+    """One product that a caution concerns."""
+
+    fills: Sequence[Fill]
+    """Its fills that the caution names."""
+    pharmacies: Sequence[Pharmacy]
+    """The pharmacies to ask about them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,6 +226,31 @@ class View:
     @property
     def _drugs(self) -> list[Row]:
         return [row for row in self.rows if not row.fill.is_device]
+
+    @property
+    def earlier(self) -> list[EarlierFinding]:
+        """Return one summary for each rule whose threshold was reached in the past, the latest first."""
+        findings_by_rule: dict[str, list[Finding]] = defaultdict(list)
+        for finding in self.findings:
+            if not finding.is_now:
+                findings_by_rule[finding.indicator.rule].append(finding)
+        summaries = []
+        for rule, findings in findings_by_rule.items():
+            highest = findings[0]
+            if rule != "opioid_with_benzodiazepine":  # The value of an overlap is only its length.
+                highest = max(findings, key=lambda finding: finding.indicator.value)
+            indicators = [finding.indicator for finding in findings]
+            summaries.append(EarlierFinding(highest, describe_days(indicators, self.report.period.from_on, self.today)))
+        return summaries
+
+    def list_products(self, caution: Caution) -> list[CautionProduct]:
+        """Return each product that a caution concerns, once."""
+        pharmacies = {pharmacy.no: pharmacy for pharmacy in self.report.pharmacies}
+        products = []
+        for fills in group_by_product(fill for fill in self.report.fills if fill.no in caution.fills):
+            numbers = dict.fromkeys(fill.pharmacy for fill in fills)
+            products.append(CautionProduct(fills, [pharmacies[number] for number in numbers]))
+        return products
 
     @property
     def unnamed_peak(self) -> float | None:

@@ -31,7 +31,7 @@ from messages.values.identifiers import npi_is_valid
 from messages.values.sentences import joined
 from workers.fhir.elements import ANIMAL
 from workers.history_page.assessments import cannot_tell, not_reached
-from workers.history_page.fills import daily_dose, drug_name, has_unknown_mme, remarks
+from workers.history_page.fills import daily_dose, drug_name, group_by_product, has_unknown_mme, remarks
 from workers.history_page.gaps import cautions_of, has_mme, included, is_weak, late_pharmacies, notices_of, similar_to
 from workers.history_page.wording import comparison, count, number
 
@@ -179,7 +179,10 @@ def _remarks(report: HistoryReport, listed: Sequence[ListedPerson]) -> Iterator[
 
 
 def _with_fills(statement: Caution | Fact, label: str, report: HistoryReport) -> str:
-    named = [f"{drug_name(fill)} (MedicationDispense-{fill.no})" for fill in report.fills if fill.no in statement.fills]
+    named = []
+    for fills in group_by_product(fill for fill in report.fills if fill.no in statement.fills):
+        references = ", ".join(f"MedicationDispense-{fill.no}" for fill in fills)
+        named.append(f"{drug_name(fills[0])} ({references})")
     return f"{statement.text} {label}: {', '.join(named)}." if named else statement.text
 
 
