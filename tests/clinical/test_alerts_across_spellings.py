@@ -94,7 +94,7 @@ async def test_a_declined_proposal_ends_the_alert(william):
     assert await william.alerted() == []
 
 
-async def test_a_merge_ends_the_doubt_and_sends_nothing_again(william):
+async def test_a_merge_makes_the_alert_certain_and_sends_it_again(william):
     await both_drugs(william, NICKNAME)
     assert await william.alerted() == to_both(is_doubtful=True)
     _, patient_id, other_id = await newest_proposal(william)
@@ -102,7 +102,7 @@ async def test_a_merge_ends_the_doubt_and_sends_nothing_again(william):
     await william.office.send(PatientMerged(patient_id=patient_id, same_as=(other_id,), **ADMINISTRATOR))
     assert await william.alerted() == to_both(is_doubtful=False)
     noticed = f"SELECT noticed_on FROM clinical_alerts WHERE patient_id = '{patient_id}'"
-    assert await rows(william.office.store, noticed) == [(day(0).isoformat(),)] * 2
+    assert await rows(william.office.store, noticed) == [(day(2).isoformat(),)] * 2
 
 
 async def test_the_e_mail_says_if_these_are_one_person_and_names_nobody(william):

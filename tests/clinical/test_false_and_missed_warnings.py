@@ -53,7 +53,8 @@ async def test_five_middle_initials_do_not_hide_five_prescribers(clinic):
     for no, initial in enumerate("JKLMN"):
         written = {"middle_name": initial}
         await clinic.fill(p.OXYCODONE_10, 120, 30, -11 + 2 * no, pharmacy=no, prescriber=no, patient=written)
-    high_dose = [(MME, no, True) for no in (0, 1)]  # the second fill crossed the threshold
+    # The second fill reaches the threshold with 120 MME. The third (180) and the fifth (300) raise the dose by half.
+    high_dose = [(MME, no, True) for no in (0, 0, 0, 1, 1, 1, 2, 2, 3, 3, 4)]
     assert await clinic.alerted() == high_dose + [(MANY, no, True) for no in range(5)]
     answer = await clinic.ask()
     assert all("middle name" in person.differs for person in answer.persons[1:])

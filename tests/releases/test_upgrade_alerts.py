@@ -1,4 +1,4 @@
-"""After an upgrade from 0.4.0, old fills are judged by today's rules and cause no flood of e-mails (rule 29)."""
+"""After an upgrade from 0.4.0 or 0.5.0, old fills are judged by today's rules and cause no flood of e-mails (rule 29)."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from datetime import timedelta
 
 import pytest
 
+from store.dispensing import drugs
 from tests.helpers.databases import change
 from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
@@ -14,6 +15,7 @@ from tests.unit.handlers.bench import Bench
 
 ALERTS_ON = {"mails_per_recipient_hour": 1000, "alert_opioid_with_benzodiazepine": True}
 OVERLAP = "opioid_with_benzodiazepine"
+RELEASED_STORES = pytest.mark.parametrize("name", ["format5", "format6"], ids=["0.4.0", "0.5.0"])
 
 
 async def _mailed_next_morning(site):
@@ -39,8 +41,9 @@ async def _alert_of_the_release(site, raised_on, noticed_on):
     await change(site.store, f"INSERT INTO clinical_alerts ({columns}) VALUES {values}")
 
 
-async def test_old_fills_are_listed_but_not_mailed_until_a_new_fill_counts(empty_store_url, tmp_path):
-    async with upgraded("format5", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
+@RELEASED_STORES
+async def test_old_fills_are_listed_but_not_mailed_until_a_new_fill_counts(name, empty_store_url, tmp_path):
+    async with upgraded(name, empty_store_url, tmp_path, programme=ALERTS_ON) as site:
         assert await _mailed_next_morning(site) == []
         listed = {patient_id for (patient_id,) in await site.rows("SELECT patient_id FROM clinical_alerts")}
         assert listed >= {site.told["patient_ids"][number] for number in ("RX1", "RX5")}
@@ -54,16 +57,18 @@ async def test_old_fills_are_listed_but_not_mailed_until_a_new_fill_counts(empty
 
 @pytest.mark.parametrize("raised_on", ["2026-06-05", "2026-06-03"], ids=["same day", "moved day"])
 @pytest.mark.parametrize(("noticed_on", "mailed"), [("2026-06-08", []), ("2026-06-15", [1])], ids=["sent", "due"])
-async def test_an_alert_of_the_release_is_mailed_once(raised_on, noticed_on, mailed, empty_store_url, tmp_path):
-    async with upgraded("format5", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
+@RELEASED_STORES
+async def test_an_alert_of_the_release_is_mailed_once(name, raised_on, noticed_on, mailed, empty_store_url, tmp_path):
+    async with upgraded(name, empty_store_url, tmp_path, programme=ALERTS_ON) as site:
         await _alert_of_the_release(site, raised_on, noticed_on)
         assert await _mailed_next_morning(site) == mailed
         await _fill(site, "RX50", *story.FILLS["RX1"])
         assert await _mailed_next_morning(site) == []
 
 
-async def test_new_reports_have_the_new_results_and_stored_ones_stay(empty_store_url, tmp_path):
-    async with upgraded("format5", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
+@RELEASED_STORES
+async def test_new_reports_have_the_new_results_and_stored_ones_stay(name, empty_store_url, tmp_path):
+    async with upgraded(name, empty_store_url, tmp_path, programme=ALERTS_ON) as site:
         await site.project()
         person = {name: story.FILLS["RX1"][0][name] for name in ("last_name", "first_name", "date_of_birth")}
         question = {"request_id": "new", "requester": "doctor", "is_current_patient": True, "patient": person}
@@ -72,3 +77,24 @@ async def test_new_reports_have_the_new_results_and_stored_ones_stay(empty_store
         for request_id, stored in site.told["reports"].items():
             question = {"request_id": request_id, "requester": "doctor", "reason": "A court asks for it."}
             assert await site.ask("history.report_reopened", question) == stored
+
+
+async def test_the_repeated_alerts_of_0_5_0_become_one_that_is_not_emailed_again(empty_store_url, tmp_path):
+    async with upgraded("format6", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
+        for day in ("2026-06-05", "2026-06-07"):
+            await _alert_of_the_release(site, day, day)
+        assert await _mailed_next_morning(site) == []
+        patient_id = site.told["patient_ids"]["RX1"]
+        query = f"SELECT raised_on FROM clinical_alerts WHERE patient_id = '{patient_id}'"
+        assert await site.rows(query) == [("2026-06-05",)]
+        site.clock.now += timedelta(days=25)  # Both supplies ended a week ago.
+        await _fill(site, "RX50", *story.FILLS["RX1"])
+        await _fill(site, "RX51", *story.FILLS["RX2"])
+        assert await _mailed_next_morning(site) == []
+
+
+async def test_an_upgraded_site_knows_the_new_diabetes_labelers_without_loading_drugs(empty_store_url, tmp_path):
+    products = {"08508300021", "08470345001", "83017010903"}
+    async with upgraded("format6", empty_store_url, tmp_path) as site:
+        knowledge = await site.store.read(lambda tx: drugs.knowledge_of(tx, products))
+        assert {ndc for ndc, drug in knowledge.monitored.items() if drug.is_device} == products

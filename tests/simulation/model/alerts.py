@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
 from fractions import Fraction
 
@@ -23,9 +23,26 @@ SAVED_UP = timedelta(days=30)
 """No refill of the month waits longer until the earlier supply ends."""
 WINDOW, PRESCRIBERS, DISPENSERS, DAILY_MME = timedelta(days=90), 6, 7, 90
 TOLD_LATE = timedelta(days=7)
+GAP = timedelta(days=30)
+"""So long a threshold may stay unreached without ending an alert."""
 
 Crossing = tuple[str, str, date, str]
 """The patient, the rule, the day, a prescriber whom it concerns."""
+
+
+@dataclass(slots=True)
+class Risk:
+    """The days of an alert across its short gaps, the dose that it announces, and the last day on which a fill joined it."""
+
+    first_on: date
+    last_on: date
+    dose: Fraction
+    continued_on: date
+
+    def covers(self, other: Risk) -> bool:
+        """Return whether the other risk continues this one, and has not risen by half."""
+        is_near = other.first_on - self.last_on <= GAP + DAY and self.first_on - other.last_on <= GAP + DAY
+        return is_near and not _has_risen(self.dose, other.dose)
 
 
 @dataclass(slots=True)
@@ -36,6 +53,8 @@ class Alerts:
     patients: Patients
     noticed_on: dict[Crossing, date] = field(default_factory=dict)
     told: set[tuple[str, date]] = field(default_factory=set)
+    _risks: dict[Crossing, Risk] = field(default_factory=dict)
+    _emailed: set[tuple[str, date]] = field(default_factory=set)
     _seen: dict[str, list[Line]] = field(default_factory=dict)
 
     def notice(self, at: datetime, lines: Iterable[Line]) -> None:
@@ -43,6 +62,7 @@ class Alerts:
         for crossing in [*self.noticed_on]:
             if (into := self.patients.of(crossing[0])) != crossing[0]:
                 self.noticed_on.setdefault((into, *crossing[1:]), self.noticed_on.pop(crossing))
+                self._risks.setdefault((into, *crossing[1:]), self._risks.pop(crossing))
                 self._seen[into] = []
         by_patient: dict[str, list[Line]] = {}
         for line in lines:
@@ -55,16 +75,27 @@ class Alerts:
                 self._replace(patient, mine, local_day(at))
 
     def _replace(self, patient: str, lines: Sequence[Line], today: date) -> None:
-        known = {one: on for one, on in self.noticed_on.items() if one[0] == patient}
-        now = {
-            (patient, rule, day, number)
-            for rule, counts in RULES.items()
-            for day, numbers in _crossed(lines, counts)
-            for number in numbers
-        }
-        for gone in known.keys() - now:
-            del self.noticed_on[gone]
-        self.noticed_on |= dict.fromkeys(now - known.keys(), today)
+        previous = {}
+        for crossing in [crossing for crossing in self.noticed_on if crossing[0] == patient]:
+            previous[crossing] = (self.noticed_on.pop(crossing), self._risks.pop(crossing))
+        for rule in RULES:
+            for (day, number), risk in _find_risks(lines, rule).items():
+                crossing = (patient, rule, day, number)
+                self.noticed_on[crossing], self._risks[crossing] = self._decide(crossing, risk, previous, today)
+
+    def _decide(
+        self, crossing: Crossing, risk: Risk, previous: Mapping[Crossing, tuple[date, Risk]], today: date
+    ) -> tuple[date, Risk]:
+        """Return the day of the earlier alert that covers this one, or today if it is news."""
+        _, rule, _, number = crossing
+        for earlier in sorted(previous, key=lambda other: (other != crossing, previous[other][0])):
+            noticed_on, earlier_risk = previous[earlier]
+            if (earlier[1], earlier[3]) != (rule, number) or not earlier_risk.covers(risk):
+                continue
+            is_announced = (number, noticed_on) in self._emailed or today - noticed_on < TOLD_LATE
+            if is_announced or (earlier == crossing and risk.continued_on <= earlier_risk.continued_on):
+                return noticed_on, replace(risk, dose=min(risk.dose, earlier_risk.dose))
+        return today, risk
 
     def digests(self, at: datetime) -> None:
         """Send each prescriber one e-mail for crossings of earlier days, once and up to a week late (rule 29)."""
@@ -72,31 +103,61 @@ class Alerts:
         for account in self.book.accounts.values():
             days = [
                 on
-                for (_, _, raised_on, number), on in self.noticed_on.items()
-                if number == account.numbers.get("dea") and today - TOLD_LATE <= on < today
-                and raised_on >= today - WINDOW
+                for crossing, on in self.noticed_on.items()
+                if crossing[3] == account.numbers.get("dea") and today - TOLD_LATE <= on < today
+                and self._risks[crossing].continued_on >= today - WINDOW
             ]  # fmt: skip
+            if account.state == "active":
+                self._emailed.update((account.numbers["dea"], on) for on in days)
             if account.state == "active" and days and (account.account_id, max(days)) not in self.told:
                 self.told.add((account.account_id, max(days)))
                 self.book.expect(at, "review.alert_digest", account.email)
 
 
-def _crossed(
-    lines: Sequence[Line], counts: Callable[[Sequence[Line], date], Sequence[Line]]
-) -> list[tuple[date, set[str]]]:
-    """Return each day on which a threshold is newly reached, and the prescribers of those records."""
-    found: list[tuple[date, set[str]]] = []
+def _find_risks(lines: Sequence[Line], rule: str) -> dict[tuple[date, str], Risk]:
+    """Return each alert by its day and prescriber. A prescriber gets one in each episode, and another after each rise."""
+    risks: dict[tuple[date, str], Risk] = {}
+    for episode in _find_episodes(lines, rule):
+        notified: dict[str, Risk] = {}
+        notified_dose = Fraction(0)
+        for day, counted in episode.items():
+            dose = _daily_mme(counted) if rule == "daily_mme" else Fraction(0)
+            is_rise = _has_risen(notified_dose, dose)
+            if is_rise:
+                notified = {}
+                notified_dose = dose
+            has_joined = is_rise or any(line not in episode.get(day - DAY, ()) for line in counted)
+            for number in {line.prescriber for line in counted}:
+                if number not in notified:
+                    notified[number] = risks[day, number] = Risk(min(episode), max(episode), notified_dose, day)
+                if has_joined:
+                    notified[number].continued_on = day
+    return risks
+
+
+def _find_episodes(lines: Sequence[Line], rule: str) -> list[dict[date, Sequence[Line]]]:
+    """Return the records that count on each day on which the threshold is reached, divided at the long gaps."""
+    episodes: list[dict[date, Sequence[Line]]] = []
     if not lines:
-        return found
-    day, was_reached = min(one.filled_on for one in lines), False
-    last_day = max(one.filled_on for one in lines) + SAVED_UP
+        return episodes
+    day = min(line.filled_on for line in lines)
+    last_day = max(line.filled_on + line.days * DAY for line in lines) + SAVED_UP
     while day <= last_day:
-        counted = counts([one for one in lines if one.filled_on <= day], day)
-        if counted and not was_reached:
-            found.append((day, {one.prescriber for one in counted}))
-        was_reached = bool(counted)
+        if counted := RULES[rule]([line for line in lines if line.filled_on <= day], day):
+            if not episodes or day - max(episodes[-1]) > GAP + DAY:
+                episodes.append({})
+            episodes[-1][day] = counted
         day += DAY
-    return found
+    return episodes
+
+
+def _has_risen(earlier_dose: Fraction, dose: Fraction) -> bool:
+    return dose > 0 and dose >= earlier_dose * Fraction(3, 2)
+
+
+def _daily_mme(opioids: Sequence[Line]) -> Fraction:
+    total = sum((Fraction(line.quantity) * OPIOIDS[line.ndc] / line.days for line in opioids), Fraction(0))
+    return round(total, 1)
 
 
 def _many_doors(known: Sequence[Line], day: date) -> Sequence[Line]:
@@ -116,8 +177,7 @@ def _both(known: Sequence[Line], day: date) -> Sequence[Line]:
 
 def _much(known: Sequence[Line], day: date) -> Sequence[Line]:
     opioids = _current([one for one in known if one.ndc in OPIOIDS], day)
-    each = [Fraction(one.quantity) * OPIOIDS[one.ndc] / one.days for one in opioids]
-    return opioids if sum(each) >= DAILY_MME else ()
+    return opioids if _daily_mme(opioids) >= DAILY_MME else ()
 
 
 def _current(known: Sequence[Line], day: date) -> Sequence[Line]:

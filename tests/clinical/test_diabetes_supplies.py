@@ -1,0 +1,28 @@
+"""Diabetes supplies are recognized by their labeler, and a caution names an unknown product once (rules 44, 93)."""
+
+import pytest
+
+from tests.clinical import products as p
+from tests.clinical.reading import MME, as_fhir, assessed
+from workers.history_page.page import report_summary
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+@pytest.mark.parametrize("ndc", ["08508300021", "08470345001", "83017010903"], ids=["Omnipod", "Unifine", "Embecta"])
+async def test_pump_pods_and_pen_needles_cause_no_caution(clinic, ndc):
+    await clinic.fill(ndc, 30, 90, -20)
+    report = await clinic.report()
+    assert [(fill.drug, fill.is_device) for fill in report.fills] == [("Diabetes supply", True)]
+    assert (report.cautions, assessed(report, MME)) == ((), ("not_reached", 0))
+
+
+async def test_a_caution_names_each_product_once(clinic):
+    for month in range(2, 12):
+        await clinic.fill(p.UNLISTED, 30, 30, -30 * month, pharmacy=month % 2)
+    await clinic.fill(p.UNLISTED_POWDER, 30, 30, -355)
+    report = await clinic.report()
+    summary = " ".join(report_summary(report).split())
+    assert (summary.count(p.UNLISTED), summary.count(p.UNLISTED_POWDER)) == (1, 1)
+    assert "(fill 1, fill 2, fill 3, fill 4 and 6 more fills, Elm Street Pharmacy; Harbor Drug)" in summary
+    assert as_fhir(report).count(f"{p.UNLISTED} (MedicationDispense-") == 1

@@ -1,0 +1,186 @@
+"""A prescriber is emailed once about an ongoing risk, and again when it changes (rule 29). All people are made up."""
+
+from datetime import timedelta
+
+import pytest
+
+from handlers.history.sealing import make_key, open_sealed, public_part
+from messages.list import ListPage, ListRequested
+from messages.patient import PatientMerged
+from tests.clinical import products as p
+from tests.clinical.clinic import day
+from tests.clinical.reading import MME, OVERLAP
+from tests.helpers.databases import rows
+from tests.helpers.people import open_account
+from tests.helpers.records import NOW
+from tests.unit.handlers.bench import Bench
+from workers.history_page.page import report_summary
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+class Practice:
+    """Prescribers with accounts, who read their email on the morning after each fill."""
+
+    def __init__(self, clinic):
+        self.clinic = clinic
+        self._prescribers_by_address = {}
+
+    async def register(self, *prescribers):
+        for prescriber in prescribers:
+            name = f"ongoing{self.clinic.no}x{prescriber}"
+            await open_account(self.clinic.office.store, name, dea=self.clinic._dea(prescriber))
+            self._prescribers_by_address[f"{name}@example.org"] = prescriber
+
+    async def fill(self, ndc, quantity, days, on, *, reported_on=None, **fields):
+        """Report a fill on its day, and return the number of alerts in each prescriber's next email."""
+        today = on if reported_on is None else reported_on
+        self.clinic.office.now = NOW + timedelta(days=today)
+        await self.clinic.fill(ndc, quantity, days, on, **fields)
+        return await self.read_emails(today + 1)
+
+    async def read_emails(self, on):
+        await self.clinic.alerted()
+        bench = Bench(self.clinic.office.store, self.clinic.office.programme)
+        counts = {}
+        for email in await bench.sweep(day(on), "clinical_alerts"):
+            if email.destination in self._prescribers_by_address:
+                counts[self._prescribers_by_address[email.destination]] = email.facts["alert_count"]
+        return counts
+
+    async def list_alerts(self):
+        key = make_key()
+        fields = {"list": "alerts", "reader": f"ongoing{self.clinic.no}x0", "answer_key": public_part(key)}
+        outcome = await self.clinic.office.send(ListRequested.model_validate(fields))
+        return ListPage.model_validate_json(open_sealed(outcome.result["sealed"], key)).items
+
+    async def read_report(self):
+        self.clinic.office.now = NOW
+        answer = await self.clinic.office.ask(
+            f"ongoing{self.clinic.no}x0",
+            self.clinic.patient["first_name"],
+            self.clinic.patient["last_name"],
+            self.clinic.patient["date_of_birth"],
+        )
+        return answer.report
+
+
+@pytest.fixture
+def practice(clinic):
+    return Practice(clinic)
+
+
+async def test_a_refill_that_is_a_day_late_each_month_causes_one_alert_and_one_earlier_line(practice):
+    await practice.register(0)
+    emails = []
+    for on in range(-170, 0, 31):
+        emails.append(await practice.fill(p.MORPHINE_ER_60, 60, 30, on, reported_on=on + 1))  # 120 MME
+    assert emails == [{0: 1}, {}, {}, {}, {}, {}]
+    report = await practice.read_report()
+    assert [indicator.rule for indicator in report.indicators] == [MME] * 6
+    summary = " ".join(report_summary(report).split())
+    assert summary.count("Earlier") == 1
+    assert "on 150 days from December 27, 2025 to May 29" in summary
+    assert "since May 31" in summary
+    listed = await practice.list_alerts()
+    assert [(alert.rule, alert.raised_on) for alert in listed] == [(MME, day(-170))]
+
+
+async def test_an_overlap_with_short_and_long_gaps_has_one_earlier_line(practice):
+    await practice.register(0)
+    await practice.fill(p.CLONAZEPAM_1, 180, 180, -200)
+    emails = [await practice.fill(p.OXYCODONE_5, 10, 10, on) for on in (-190, -170, -100, -80)]
+    assert emails == [{0: 1}, {}, {0: 1}, {}]
+    report = await practice.read_report()
+    assert [indicator.rule for indicator in report.indicators] == [OVERLAP] * 4
+    summary = " ".join(report_summary(report).split())
+    assert summary.count("Earlier") == 1
+    assert "on 40 days from December 7, 2025 to April 5, in 2 periods (most recently March 7 – April 5)" in summary
+
+
+@pytest.mark.parametrize(("gap_days", "emails"), [(30, {}), (31, {0: 1})])
+async def test_only_a_gap_of_more_than_30_days_ends_an_alert(practice, gap_days, emails):
+    await practice.register(0)
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -100) == {0: 1}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -70 + gap_days) == emails
+
+
+async def test_late_refills_below_the_threshold_cause_no_email(practice):
+    await practice.register(0)
+    assert [await practice.fill(p.MORPHINE_ER_30, 60, 30, on) for on in (-70, -39, -8)] == [{}, {}, {}]  # 60 MME
+
+
+@pytest.mark.parametrize("second_on", [-70, -65], ids=["without a gap", "after a gap"])
+async def test_a_prescriber_who_takes_over_is_notified_once(practice, second_on):
+    await practice.register(0, 1)
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -100) == {0: 1}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, second_on, prescriber=1) == {1: 1}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -33) == {}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -2, prescriber=1) == {}
+
+
+async def test_all_prescribers_are_notified_again_when_the_dose_has_risen_by_half(practice):
+    await practice.register(0, 1, 2)
+    assert await practice.fill(p.MORPHINE_ER_60, 180, 90, -80) == {0: 1}  # 120 MME
+    assert await practice.fill(p.OXYCODONE_10, 236, 60, -60, prescriber=1) == {1: 1}  # 120 + 59
+    assert await practice.fill(p.HYDROCODONE_5_ACETAMINOPHEN, 6, 30, -40, prescriber=2) == {0: 1, 1: 1, 2: 1}  # 180
+    assert await practice.fill(p.HYDROCODONE_5_ACETAMINOPHEN, 6, 30, -8, prescriber=2) == {}  # 179, then 180 again
+
+
+async def test_a_slow_rise_is_measured_from_the_last_notification(practice):
+    await practice.register(0)
+    tablets_by_day = {-150: 100, -119: 125, -88: 150, -57: 200, -26: 225}  # One tablet in 30 days is 1 MME.
+    emails = [await practice.fill(p.MORPHINE_ER_30, tablets, 30, on) for on, tablets in tablets_by_day.items()]
+    assert emails == [{0: 1}, {}, {0: 1}, {}, {0: 1}]
+
+
+async def test_a_second_fill_of_the_same_day_that_is_reported_later_is_a_rise(practice):
+    await practice.register(0)
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -10) == {0: 1}
+    assert await practice.fill(p.OXYCODONE_10, 120, 30, -10, reported_on=-7) == {0: 1}  # 120 + 60
+
+
+async def test_a_corrected_days_supply_that_confirms_the_dose_is_emailed_again(practice):
+    await practice.register(0)
+    record = {"prescription_number": "confirmed"}
+    assert await practice.fill(p.OXYCODONE_15, 180, 300, -10, **record) == {0: 1}
+    assert await practice.fill(p.OXYCODONE_15, 180, 30, -10, reported_on=-8, status="revise", **record) == {0: 1}
+    assert await practice.fill(p.OXYCODONE_15, 180, 300, -10, reported_on=-6, status="revise", **record) == {}
+    assert await practice.fill(p.OXYCODONE_15, 180, 30, -10, reported_on=-4, status="revise", **record) == {}
+
+
+async def test_a_late_record_and_a_void_that_move_the_first_day_send_nothing_again(practice):
+    await practice.register(0)
+    earlier = {"prescription_number": "earlier"}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -20) == {0: 1}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -55, reported_on=-15, **earlier) == {}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -55, reported_on=-5, status="void", **earlier) == {}
+
+
+async def test_a_merge_sends_no_certain_alert_again(practice):
+    await practice.register(0)
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -20) == {0: 1}
+    married = {"last_name": "Quillwort", "first_name": "Ada", "address": "9 Other St", "zip": "06360"}
+    assert await practice.fill(p.GABAPENTIN_300, 30, 30, -19, patient=married, prescription_number="married") == {}
+    office = practice.clinic.office
+    keys = f"SELECT patient_key FROM patient_records WHERE prescriber = '{practice.clinic._dea(0)}' ORDER BY filled_on"
+    (alerted_id,), (married_id,) = await rows(office.store, keys)
+    office.now = NOW - timedelta(days=10)
+    decision = {"administrator": "a@example.org", "reason": "The pharmacies were asked."}
+    await office.send(PatientMerged(patient_id=married_id, same_as=(alerted_id,), **decision))
+    assert await practice.read_emails(-9) == {}
+    assert await rows(office.store, f"SELECT rule FROM clinical_alerts WHERE patient_id = '{married_id}'") == [(MME,)]
+
+
+async def test_a_prescriber_who_registers_during_an_alert_is_notified_after_the_next_fill(practice):
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -70) == {}
+    await practice.register(0)
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -39) == {0: 1}
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -8) == {}
+
+
+async def test_an_alert_that_began_long_before_it_was_found_is_emailed_once(practice):
+    await practice.register(0)
+    for on, tablets in {-170: 60, -139: 60, -108: 60, -77: 90, -46: 90, -15: 90}.items():
+        await practice.clinic.fill(p.MORPHINE_ER_60, tablets, 30, on)
+    assert await practice.read_emails(1) == {0: 1}
