@@ -14,11 +14,11 @@ from handlers.patients.originals import patient_text
 from handlers.patients.together import counted_together
 from handlers.program.policy import Policy
 from handlers.reviews.alert_episodes import CountedFills, Origin, find_prescriber_alerts
-from handlers.reviews.clinical_alerts import switched_on
+from handlers.reviews.clinical_alerts import Rule, switched_on
 from handlers.reviews.doubted_fills import at_higher_dose
 from handlers.reviews.refills import with_refills
 from handlers.reviews.revisions import find_revised_fills, find_superseded
-from handlers.reviews.supply import REACH_DAYS, Supply, may_count, supply_for_alerts
+from handlers.reviews.supply import REACH_DAYS, Supply, daily_mme, may_count, supply_for_alerts
 from handlers.reviews.treatments import plus
 from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction
@@ -201,7 +201,7 @@ def _find_group_alerts(group: _Group, since: Mapping[str, str], policy: Policy) 
     An alert is stored under the patient for whom the prescriber wrote, so that nobody learns the name in another record.
     """
     dispensed = [fill.supply for fill in group.fills.values()]
-    rules = list(switched_on(_within_reach(dispensed, policy)))
+    rules = [rule for rule in switched_on(policy) if _can_reach(rule, dispensed, policy)]
     if group.has_doubted_fill:
         rules = [rule for rule in rules if rule == "daily_mme"]
     if not rules or not dispensed:
@@ -266,13 +266,14 @@ def _basis_of(alert: _GroupAlert) -> Basis:
     return basis._replace(fills="earlier" if alert.risk.new_fill_on is None else "continued")
 
 
-def _within_reach(found: Sequence[Supply], policy: Policy) -> Policy:
-    """Switch off the rules that these supplies cannot reach on any day. Going through the days takes most of the time."""
-    off: dict[str, int] = {}
-    if len({supply.prescriber for supply in found}) < policy.alert_prescribers:
-        off |= {"alert_prescribers": 0, "alert_dispensers": 0}
-    if not any(supply.holds("opioid") for supply in found):
-        off |= {"alert_daily_mme": 0, "alert_opioid_with_benzodiazepine": False}
-    elif not any(supply.holds("benzodiazepine") for supply in found):
-        off["alert_opioid_with_benzodiazepine"] = False
-    return policy.model_copy(update=off)
+def _can_reach(rule: Rule, dispensed: Sequence[Supply], policy: Policy) -> bool:
+    """Return whether these supplies could reach a threshold on any day. Going through the days takes most of the time."""
+    if rule == "prescribers_and_dispensers":
+        return len({supply.prescriber for supply in dispensed}) >= policy.alert_prescribers
+    opioids = [supply for supply in dispensed if supply.holds("opioid")]
+    if rule == "opioid_with_benzodiazepine":
+        return bool(opioids) and any(supply.holds("benzodiazepine") for supply in dispensed)
+    if any(supply.is_doubted for supply in opioids):
+        return True  # Its dose depends on the fills before it.
+    total_mme = sum(daily_mme(supply) or 0 for supply in opioids)
+    return round(float(total_mme), 1) >= policy.alert_daily_mme
