@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, tzinfo
 from decimal import Decimal
+from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, Literal
 
@@ -311,6 +312,7 @@ def reported_on(row: Row, zone: tzinfo = UTC) -> date:
     return max(date.fromisoformat(row["received_on"]), as_moment(real_time_of(row["said_at"])).astimezone(zone).date())
 
 
+@lru_cache(maxsize=4096)  # Refills repeat their dose, and each recount reads them again.
 def _dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:
     return daily_dose(drug, quantity, unit, days) if drug.drug_class == "opioid" else _NO_DOSE
 
