@@ -30,6 +30,7 @@ from handlers.dispensing.register_checks import (
     stores_unknown,
     unknown_revised,
 )
+from handlers.dispensing.revised_quantities import find_revised_quantities
 from handlers.dispensing.submissions import unknown_dispenser
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import handles
@@ -71,9 +72,8 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
             continue
         for record in run:
             outcomes[record.context.seq] = await _one_record(record)
-    for record in await _repeating(good):
-        record.warnings = [*record.warnings, *_faults(record.rules, [REPORTED_TWICE], record.context.message)]
-        outcomes[record.context.seq] = record.outcome("stored")
+    for record, finding in await _find_duplicates(good):
+        outcomes[record.context.seq] = record.add_warning(outcomes[record.context.seq], finding)
     await batch.store_reports([record for record in good if isinstance(outcomes[record.context.seq], Done)])
     return [outcomes[context.seq] for context in contexts]
 
@@ -110,6 +110,16 @@ class CheckedRecord:
         result: dict[str, JsonValue] = {"verdict": verdict}
         if warnings := [*self.warnings, *faults]:
             result["warnings"] = [_warning(fault) for fault in warnings]
+        return Done(result)
+
+    def add_warning(self, outcome: Outcome, finding: Finding) -> Outcome:
+        """Return the record's outcome with one more warning, unless the record was rejected."""
+        if not isinstance(outcome, Done):
+            return outcome
+        result = dict(outcome.result or {})
+        earlier = result.get("warnings")
+        added = [_warning(fault) for fault in _faults(self.rules, [finding], self.context.message)]
+        result["warnings"] = [*earlier, *added] if isinstance(earlier, list) else added
         return Done(result)
 
 
@@ -217,11 +227,19 @@ async def _all_new(run: Sequence[CheckedRecord]) -> bool:
     return await run[0].context.tx.insert_all("dispensations.insert", rows) == len(rows)
 
 
-async def _repeating(records: Sequence[CheckedRecord]) -> list[CheckedRecord]:
-    """Return the new records that may report a stored fill again (check R32)."""
+async def _find_duplicates(records: Sequence[CheckedRecord]) -> list[tuple[CheckedRecord, Finding]]:
+    """Return the new and revised records that are active beside another record of their fill (check R32)."""
+    if not records:
+        return []
+    tx = records[0].context.tx
     new = {record.context.seq: record for record in records if record.context.message.status == "new"}
-    found = await dispensations.repeating(records[0].context.tx, new) if new else {}
-    return [new[seq] for seq in found.values()]
+    repeating = [new[seq] for seq in (await dispensations.repeating(tx, new)).values()]
+    revisions = [record for record in records if record.context.message.status == "revise"]
+    findings = await find_revised_quantities(tx, {record.content[:6] for record in (*repeating, *revisions)})
+    duplicates = [(record, findings.get(record.content[:6], REPORTED_TWICE)) for record in repeating]
+    return duplicates + [
+        (record, findings[record.content[:6]]) for record in revisions if record.content[:6] in findings
+    ]
 
 
 async def _one_record(record: CheckedRecord) -> Outcome:

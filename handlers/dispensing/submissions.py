@@ -30,6 +30,7 @@ from handlers.dispensing.register_checks import (
 )
 from handlers.dispensing.repeats import Settled, as_of_first_attempt
 from handlers.dispensing.reports import done_or_refused, mail_reports, result_of
+from handlers.dispensing.revised_quantities import find_duplicates
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
 from messages.asap.faults import Finding, Ledger
@@ -170,8 +171,8 @@ async def _store_runs(
             elif of.revised + of.voided == before:
                 finding = unknown_revised(content) if is_revision else UNKNOWN_VOIDED
                 after.note_unknown(run.pharmacy, finding, content, line)
-    if any(of.stored for of in counts):  # only now, because a void may follow the record that replaces it
-        after.note_repeating(await dispensations.repeating(context.tx, [context.seq]))
+    if any(of.stored or of.revised for of in counts):  # only now, because a void may follow the record that replaces it
+        after.note_duplicates(await find_duplicates(context.tx, [context.seq], after.revised_identities))
     if repeated := [run for run in after.runs if run.status == "new" and counts[run.pharmacy].duplicates]:
         corrected = {content[:6] for run in after.runs if run.status != "new" for content in run.contents}
         contents = [content for run in repeated for content in run.contents if content[:6] not in corrected]

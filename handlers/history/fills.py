@@ -111,6 +111,8 @@ def _marks(one: Dispensed) -> tuple[str, ...]:
         marks.append("possible_duplicate")
     if one.supply.is_repeat:
         marks.append("repeat")
+    if one.supply.is_superseded:
+        marks.append("superseded")
     if one.supply.is_clinic_methadone:
         marks.append("treatment_program")
     return tuple(marks)

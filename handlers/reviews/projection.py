@@ -20,7 +20,7 @@ from handlers.patients.lookup import PatientLookup, concerned_by
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import switched_on
-from handlers.reviews.crossings import crossings_with_bases, rules_of
+from handlers.reviews.crossings import crossings_with_bases, find_recount_days, rules_of
 from handlers.reviews.schedules import Supplied, with_schedules
 from handlers.reviews.treatments import course_of, join, plus, with_reviews
 from store.contract import Row, Transaction
@@ -168,8 +168,9 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
     reviewed = _by_pair((patient, review) for review in found for patient in whose.reviewed_patients(review))
     after = _courses((), counted, reviewed, policy)
     after += [one for one in before if one.ends_on < days[one.patient_id]]
-    bases = await crossings_with_bases(tx, whose, days, before, policy, linked)
-    return Counted(before, after, alerts_since=days, alerts=[*bases], bases=bases)
+    alerts_since = await find_recount_days(tx, days, policy, linked)
+    bases = await crossings_with_bases(tx, whose, alerts_since, before, policy, linked)
+    return Counted(before, after, alerts_since=alerts_since, alerts=[*bases], bases=bases)
 
 
 async def _concerned(

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
 from datetime import date, timedelta
+from functools import partial
 
 from handlers.context import Context
 from handlers.reviews.treatments import DAY, reminded_on
-from handlers.sweeps import daily
+from handlers.sweeps import change, daily
 from store.operations import sweep_runs
 from store.patients import alerts
+from store.patients.alert_notices import EMAIL_PERIOD
 from store.patients.alerts import CrossingCount
 from store.reviews import reviews, treatments
 from store.reviews.reviews import Prescriber
 from store.reviews.treatments import ReviewCounts
-
-_TOLD_LATE = timedelta(days=7)  # alerts older than this are not e-mailed; the system still shows them
 
 
 @daily("06:00", catches_up=True)
@@ -29,7 +29,7 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     window = timedelta(days=context.policy.alert_window_days)
     last_on = await sweep_runs.last_before(tx, "clinical_alerts", today) or today - timedelta(days=1)
     noticed: dict[str, list[CrossingCount]] = defaultdict(list)
-    async for page in alerts.crossing_counts(tx, from_on=today - _TOLD_LATE, today=today, raised_from=today - window):
+    async for page in alerts.crossing_counts(tx, from_on=today - EMAIL_PERIOD, today=today, raised_from=today - window):
         for one in page:
             noticed[one.prescriber].append(one)
     if not noticed:
@@ -41,7 +41,12 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
                 newest = max(count.noticed_on for count in mine)
                 since = min(last_on, newest)
                 _send_alert_digest(context, prescriber, newest, [count for count in mine if count.noticed_on >= since])
+                await change(context, partial(_mark_alerts_sent, counts=mine, raised_from=today - window))
         yield
+
+
+async def _mark_alerts_sent(context: Context, *, counts: Sequence[CrossingCount], raised_from: date) -> None:
+    await alerts.mark_sent(context.tx, counts, raised_from=raised_from)
 
 
 def _send_alert_digest(

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final, Protocol
 
+from messages.asap.severities import CHECKS
+
 _WORDS: Final = {
     "F15": "One of your answers is far too long. Shorten it.",
     "R09": "Enter the NDC as on the label, with its hyphens, like 0093-0058-01. Without hyphens it needs 11 digits.",
@@ -32,5 +34,7 @@ class _Fault(Protocol):
 
 def words_of(fault: _Fault) -> str:
     """Return what is wrong. A check's first sentence is its problem; the rest is about files."""
+    if fault.message.startswith(CHECKS["R32.revised"].problem):
+        return fault.message  # It names the record to void, and says nothing about files.
     words = _WARNING_WORDS if fault.severity == "warning" else _WORDS
     return words.get(fault.check) or f"{fault.message.partition('. ')[0].removesuffix('.')}."

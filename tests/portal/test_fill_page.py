@@ -361,3 +361,11 @@ async def test_an_empty_form_asks_in_plain_words(practice):
         .error_at("DEA number")
         .startswith("Enter the prescriber's DEA number.")
     )
+
+
+async def test_a_correction_names_the_record_to_void_if_two_quantities_are_active(portal, practice):
+    await practice.enter()
+    await practice.enter({"Quantity": "20"})
+    portal.clock.later(minutes=3)
+    page = await practice.correct({"Days' supply": "5"})
+    assert "Void the record with quantity 20. Keep the revision with quantity 30." in page.text
