@@ -494,3 +494,11 @@ async def test_a_request_to_be_registered_fills_in_the_administrators_form(porta
     assert office.title == "Elm & Oak Clinic"
     for answer in ("Veterinarian" if dea else "Dispensing doctor", "ann@elm.example.org", "860-555-0100"):
         assert answer in office.text
+
+
+async def test_a_correction_names_the_record_to_void_if_two_quantities_are_active(portal, practice):
+    await practice.enter()
+    await practice.enter({"Quantity": "20"})
+    portal.clock.later(minutes=3)
+    page = await practice.correct({"Days' supply": "5"})
+    assert "Void the record with quantity 20. Keep the revision with quantity 30." in page.text
