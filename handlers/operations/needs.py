@@ -12,6 +12,7 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.operations import bounces, recoverability
+from handlers.operations.alert_keys import COMPONENT_FAILS, parse_alert_key
 from handlers.operations.need_help import HELP, Urgency
 from handlers.program.dates import age, counted
 from handlers.program.policy import Policy
@@ -23,7 +24,6 @@ from store.messaging.outbox import FOR_THE_SITE
 from store.operations import clocks, failures, overview, paused
 from store.operations.failures import SERVER_ENDED, Failure
 from store.operations.flow import Process
-from store.operations.intake import check_of
 from store.operations.overview import COUNTED_MAX, Cause, Status
 from store.operations.paused import Pause
 from store.recovery import coverage, journal
@@ -64,7 +64,8 @@ _GREYLISTED_MAX: Final = 5
 _LONG_PAUSE = timedelta(hours=1)
 _PROOF_LATE = timedelta(hours=26)
 _UPLOADS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_unfinished": "today"}
-"""The needs that SFTP servers report. Each is the first word of a part."""
+"""The needs that SFTP servers report."""
+_INTAKE_ALERTS: Final = frozenset({"intake_blocked", "queues_unchecked"})
 _EFFECTS_OF_NO_WRITES: Final = frozenset(
     {
         "nobody_consumes",
@@ -100,8 +101,11 @@ def explained_by(cause: Need, snapshot: Snapshot) -> Snapshot:
 
 async def why_database_is_full(tx: Transaction, now: datetime) -> str | None:
     """Return what a live worker has stored about a database that had no space for its batch."""
-    recent = await failures.current(tx, after=now - SILENT)
-    return next((found.error for found in recent if found.part.startswith("disk_full database ")), None)
+    for failure in await failures.current(tx, after=now - SILENT):
+        key = parse_alert_key(failure.part)
+        if key.alert == "disk_full" and key.subject == "database":
+            return failure.error
+    return None
 
 
 def shown_kind(kind: str) -> str:
@@ -120,7 +124,7 @@ def running(status: Status) -> list[Process]:
 
 
 def _nobody_consumes(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
-    if any(_need_of(found.part) == "clock_wrong" for found in _confirmed(status)):
+    if _subjects(status, "clock_wrong"):
         return  # Heartbeats then say nothing.
     workers = [one for one in status.processes if "worker" in one.roles]
     steps = "Start a worker. If it ends at once, its last line names the wrong setting."
@@ -153,34 +157,35 @@ def _confirmed(status: Status) -> list[Failure]:
 
 def _subjects(status: Status, name: str) -> set[str]:
     """Return what the checks that raise a need are about, such as their queues."""
-    return {found.part.split()[1] for found in _confirmed(status) if found.part.startswith(f"{name} ")}
-
-
-def _need_of(part: str) -> str | None:
-    """Return the need that a regular check raises. It is the first word of the check's part."""
-    name = part.partition(" ")[0]
-    return name if name in HELP else None
+    keys = [parse_alert_key(failure.part) for failure in _confirmed(status)]
+    return {key.subject for key in keys if key.alert == name}
 
 
 def _checked(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
     """Yield the results of regular checks. If several processes found the same, the first one counts."""
-    first = {(_need_of(found.part), found.error): found for found in reversed(_confirmed(status))}
-    explained = {"queue_stalled"} if _subjects(status, "journal_unconfirmed") else set()
-    for (name, text), found in first.items():
-        if name is not None and name not in _UPLOADS and name not in explained:
-            detail = f"This began {age(found.since_at, status.seen_at)} ago."
+    skipped = {COMPONENT_FAILS, *_UPLOADS, *_INTAKE_ALERTS}
+    if _subjects(status, "journal_unconfirmed"):
+        skipped.add("queue_stalled")
+    first = {(parse_alert_key(failure.part).alert, failure.error): failure for failure in reversed(_confirmed(status))}
+    for (name, text), failure in first.items():
+        if name not in skipped:
+            detail = f"This began {age(failure.since_at, status.seen_at)} ago."
             yield Need(name, HELP[name].urgency, text, detail, HELP[name].command)
 
 
 def _intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
-    """Yield the results of the checks of the way in."""
-    for check, one in {check_of(one.part): one for one in reversed(_confirmed(status))}.items():
-        since = f"This began {age(one.since_at, status.seen_at)} ago."
-        if check == "unchecked":
+    """Yield the results of the health checks of message intake, once for each check."""
+    first: dict[tuple[str, str], Failure] = {}
+    for failure in reversed(_confirmed(status)):
+        key = parse_alert_key(failure.part)
+        first[key.alert, key.subject] = failure
+    for (name, _check), failure in first.items():
+        since = f"This began {age(failure.since_at, status.seen_at)} ago."
+        if name == "queues_unchecked":
             detail = f"{since} Only RabbitMQ's management API can tell, and it is not set or does not say."
-            yield Need("queues_unchecked", "today", one.error, detail, "pmp doctor")
-        elif check is not None:
-            yield Need("intake_blocked", "now", one.error, f"{since} Senders may be turned away.", "pmp doctor")
+            yield Need(name, "today", failure.error, detail, "pmp doctor")
+        elif name == "intake_blocked":
+            yield Need(name, "now", failure.error, f"{since} Senders may be turned away.", "pmp doctor")
 
 
 def _not_sent(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need]:
@@ -267,7 +272,7 @@ def _sweep_missed(status: Status, pauses: Sequence[Pause], policy: Policy) -> It
 
 def _part_fails(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
     for one in status.troubles:
-        if check_of(one.part) is not None or _need_of(one.part) is not None:
+        if parse_alert_key(one.part).alert != COMPONENT_FAILS:
             continue
         if one.last_at - one.since_at >= _RETRY_LATE or status.seen_at - one.since_at >= _RETRY_LATE:
             often = f"{counted(one.failures, 'time')} in {age(one.since_at, status.seen_at)}"
@@ -276,11 +281,11 @@ def _part_fails(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need
 
 
 def _uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
-    for one in status.troubles:
-        name, _space, server = one.part.partition(" ")
-        if name in _UPLOADS:
-            detail = f"They are on the SFTP server {server}. Their senders may believe that they have reported."
-            yield Need(name, _UPLOADS[name], one.error, detail, "pmp sftp --waiting")
+    for failure in status.troubles:
+        key = parse_alert_key(failure.part)
+        if key.alert in _UPLOADS:
+            detail = f"They are on the SFTP server {key.subject}. Their senders may believe that they have reported."
+            yield Need(key.alert, _UPLOADS[key.alert], failure.error, detail, "pmp sftp --waiting")
 
 
 def _proof_failed(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:

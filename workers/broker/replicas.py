@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from handlers.operations.alert_keys import AlertKey
 from messages.errors import PmpError
 from workers.broker.comparison import missing_replicas
 from workers.broker.management import Management
@@ -18,5 +19,5 @@ async def check_replicas(management: Management, failures: Failures) -> int:
         return 0
     names = ", ".join(found.subject for found in missing_replicas(plan(), queues, nodes))
     fault = f"Too few replicas for a cluster of {len(nodes)} nodes: {names}" if names else None
-    await failures.report(f"replicas_missing {failures.machine}", fault)
+    await failures.report(AlertKey("replicas_missing", machine=failures.machine).text, fault)
     return 0

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final, Protocol
 
+from handlers.operations.alert_keys import AlertKey
 from messages.errors import PmpError, StoreFull
 from store.operations import flow
 from store.operations.overview import DAY
@@ -89,9 +90,9 @@ class StallCheck:
                     faults[consumer.queue] = f"Messages in {consumer.queue} are not handled. {cause}"
         for queue in await self._read_by_strangers():
             faults[queue] = faults[queue] or f"Messages in {queue} go to a reader that is not a running worker"
-        await self.failures.report(f"disk_full database on {self.failures.machine}", why_full)
+        await self.failures.report(AlertKey("disk_full", "database", self.failures.machine).text, why_full)
         for queue, fault in faults.items():
-            await self.failures.report(f"queue_stalled {queue} on {self.failures.machine}", fault)
+            await self.failures.report(AlertKey("queue_stalled", queue, self.failures.machine).text, fault)
         return 0
 
     async def _read_by_strangers(self) -> list[str]:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
+from handlers.operations.alert_keys import AlertKey
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from store.contract import Store, Transaction
@@ -50,7 +51,8 @@ class KeyCheck:
         await self.failures.store.read(self._examine)
         host, text = socket.gethostname(), " ".join([*self._faults, *self._of_senders()])
         # The part has no process id, so that the restart with the right key ends the alert at once.
-        await self.failures.report(f"key_unusable on {host}", f"On {host}: {text.removesuffix('.')}" if text else None)
+        key = AlertKey("key_unusable", machine=host)
+        await self.failures.report(key.text, f"On {host}: {text.removesuffix('.')}" if text else None)
         return 0
 
     async def _examine(self, tx: Transaction) -> None:

@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Collection
 from pathlib import Path
 
+from handlers.operations.alert_keys import AlertKey
 from store.contract import is_postgres
 from workers.runtime.disks import lack_of_space
 from workers.runtime.service_loop import Failures
@@ -17,7 +18,7 @@ from workers.settings import Settings
 async def check_disks(settings: Settings, roles: Collection[str], failures: Failures) -> int:
     """Report each folder that lacks space. Return 0, because there is never more to do."""
     for name, fault in (await asyncio.to_thread(_faults, settings, roles)).items():
-        await failures.report(f"disk_full {name} on {failures.machine}", fault)
+        await failures.report(AlertKey("disk_full", name, failures.machine).text, fault)
     return 0
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
+from handlers.operations.alert_keys import AlertKey
 from store.operations import clocks
 from workers.runtime.service_loop import Failures
 
@@ -39,8 +40,8 @@ class ClockCheck:
         machine, store = self.failures.machine, self.failures.store
         text = f"The clocks of {machine} and of the database differ by more than 5 minutes" if is_wrong else None
         # Readers believe only recent reports, and may have either time.
-        await self.failures.report(f"clock_wrong {machine}", text)
-        await self._on_database_time.report(f"clock_wrong {machine}, by the database's clock", text)
+        await self.failures.report(AlertKey("clock_wrong", machine=machine).text, text)
+        await self._on_database_time.report(AlertKey("clock_wrong", "by the database's clock", machine).text, text)
         if is_wrong or lease is None:
             return 0
         now = self.failures.clock()
