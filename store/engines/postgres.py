@@ -218,8 +218,9 @@ class PostgresStore:
             except asyncpg.LockNotAvailableError:
                 writer = await connection.fetchrow(_LONGEST_WRITER)
                 raise StoreAway(f"{self._server} works, but {_describe_lock(writer)}") from None
-            except asyncpg.PostgresConnectionError:
-                await self._pool.expire_connections()  # The others lead to the same lost server.
+            except (asyncpg.PostgresConnectionError, asyncpg.ReadOnlySQLTransactionError):
+                # The other connections lead to the same lost or read-only server. New ones can reach the new primary.
+                await self._pool.expire_connections()
                 raise
             else:
                 return result

@@ -65,6 +65,11 @@ THROWN_OUT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usena
             'ALTER DATABASE "{database}" RESET default_transaction_read_only',
             "accepts no writes",
         ),
+        (
+            "ALTER USER {user} SET default_transaction_read_only = on",
+            "ALTER USER {user} RESET default_transaction_read_only",
+            "accepts no writes",
+        ),
     ],
 )
 async def test_a_store_that_refuses_us_is_waited_for(
@@ -88,7 +93,6 @@ async def test_a_store_that_refuses_us_is_waited_for(
         )
         assert process.returncode is None
         await ask(mended)
-        await ask(THROWN_OUT)
         await until(lambda: settled(site.counted) == len(load), "all are settled")
         assert site.counted.states() == {"done": len(load)}
         assert "hunter2" not in site.log()
