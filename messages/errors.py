@@ -108,6 +108,10 @@ class StoreFull(StoreAway):
     """The disk of the database has no space left."""
 
 
+class AuditKeyMissing(StoreAway):
+    """The database works, but this process lacks the audit trail's current key. Messages wait until it has the key."""
+
+
 class BrokerAway(Transient):
     """RabbitMQ cannot be reached, or did not confirm in time."""
 

@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from messages.errors import StoreAway
+from messages.errors import AuditKeyMissing, StoreAway
 from store.contract import Row, Transaction, Value, as_text
 from store.paging import paged
 
@@ -161,7 +161,7 @@ async def _extend(
     tx: Transaction, head: Row, entries: Sequence[Entry], key_id: str, *, now: datetime, keys: Keys
 ) -> None:
     if key_id not in keys.by_id:
-        raise StoreAway(f"The audit trail uses the key {key_id!r}. Add it to PMP_AUDIT_KEYS on this machine.")
+        raise AuditKeyMissing(f"The audit trail uses the key {key_id!r}. Add it to PMP_AUDIT_KEYS on this machine.")
     hasher = _hasher(keys.by_id[key_id])
     chain, place, last = head["chain"], head["place"], head["hash"]
     if key_id and (key_id != head["key_id"] or not place):

@@ -40,6 +40,9 @@ from workers.settings import Settings, load_settings
 KILLER = "This ends the process"
 STUCK = "This never ends"
 SEALING_KEY = base64.b64encode(new_private_key()).decode()
+AUDIT_KEYS = {"a1": SEALING_KEY}
+REPORT_KEYS = {"r1": SEALING_KEY}
+"""Like an installed site, a test site has all three kinds of keys, each with an id."""
 
 Process = asyncio.subprocess.Process | Forked
 
@@ -132,6 +135,8 @@ class Site:
             "PMP_STORE": self.store,
             "PMP_MAIL_FOLDER": str(self.folder / "mail"),
             "PMP_SEALING_KEYS": f'{{"k1": "{SEALING_KEY}"}}',
+            "PMP_AUDIT_KEYS": json.dumps(AUDIT_KEYS),
+            "PMP_REPORT_KEYS": json.dumps(REPORT_KEYS),
             "PMP_PUBLISHERS": json.dumps(self.publishers),
             "PMP_SPEAKS_FOR": json.dumps({self.user: GROUPS}),
             "PMP_CONSOLE_LISTEN": "",
@@ -147,6 +152,8 @@ class Site:
             store=self.store,
             mail_folder=self.folder / "mail",
             sealing_keys={"k1": SEALING_KEY},
+            audit_keys=AUDIT_KEYS,
+            report_keys=REPORT_KEYS,
             publishers=self.publishers,
             speaks_for={self.user: GROUPS},
             console_listen="",

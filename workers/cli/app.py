@@ -16,7 +16,7 @@ from typing import Annotated
 from cyclopts import App, CycloptsError, Parameter, Token, validators
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
-from messages.errors import Misconfigured, PmpError, Transient
+from messages.errors import AuditKeyMissing, Misconfigured, PmpError, Transient
 from messages.values.typed import read_date
 from store.contract import Conflict, Store, is_postgres
 from store.engines import age
@@ -86,6 +86,8 @@ def exit_code(error: PmpError) -> int:
     match error:
         case WrongUse():
             return USAGE
+        case AuditKeyMissing():  # A worker waits for the key, but repeating a command cannot help.
+            return CONFIGURATION
         case Transient() | Conflict():
             return AWAY
         case Misconfigured():

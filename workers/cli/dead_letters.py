@@ -94,7 +94,7 @@ async def list_(
         },
         json=json,
         fields=_FIELDS,
-        next_steps=["`pmp dead-letters show NO`, then `replay NO --why …` or `discard NO --why …`"]
+        next_steps=["`pmp dead-letters show NO`, then `rehearse NO`, `replay NO --why …` or `discard NO --why …`"]
         if state == "open"
         else [],
     )
@@ -149,17 +149,19 @@ def _whole(body: bytes) -> dict[str, object]:
 
 @app.command(name="rehearse")
 async def rehearse_(
-    *,
-    cause: OfCause,
+    *numbers: Numbers,
+    cause: OfCause = "",
     most: Annotated[int, Parameter(help="Rehearse at most this many, the oldest.", validator=POSITIVE)] = 200,
     json: AsJson = False,
 ) -> int:
     """Run failed messages with the present code, and keep nothing. So you see whether a repair works.
 
-    It stops after 10 seconds. It needs the same settings as a worker.
+    Give the numbers of the dead letters, or --cause. It stops after 10 seconds. It needs the same settings as a worker.
 
-    Exit code 1: not all of them would succeed.
+    Exit code 1: not all of them would succeed, or one of them is not open.
     """
+    if bool(numbers) == bool(cause):
+        raise WrongUse("Give either the numbers of dead letters or --cause. `pmp dead-letters list` shows both.")
     from workers.consuming.processor import Processor  # noqa: PLC0415 - only this command needs all handlers
     from workers.operating.rehearsal import rehearse  # noqa: PLC0415
 
@@ -167,8 +169,11 @@ async def rehearse_(
     limits = Limits(json_bytes_max=settings.json_bytes_max, file_bytes_max=settings.file_bytes_max)
     with ThreadPoolExecutor(1) as threads:
         async with existing_store(settings) as store:
-            numbers = await store.read(lambda tx: numbers_of_cause(tx, cause))
-            found = await rehearse(Processor(store, programme_of(settings), now, threads, limits), numbers[:most])
+            if cause:
+                selected = await store.read(lambda tx: numbers_of_cause(tx, cause))
+            else:
+                selected = await _require_open(store, numbers)
+            found = await rehearse(Processor(store, programme_of(settings), now, threads, limits), selected[:most])
     if json:
         counts = {"refused": found.refused, "waiting": found.waiting, "failed": found.failed}
         print_json({"done": found.done, "mails": found.mails} | {name: dict(one) for name, one in counts.items()})
@@ -178,6 +183,19 @@ async def rehearse_(
             for code, number in codes.most_common():
                 say(f"Would {word}: {number} ({code}).")
     return GOOD if found.done and not (found.refused or found.waiting or found.failed) else AT_FAULT
+
+
+async def _require_open(store: Store, numbers: Sequence[int]) -> Sequence[int]:
+    """Return the numbers without repeats, oldest first.
+
+    Raises:
+        Permanent: a number is not that of an open dead letter.
+    """
+    open_numbers = await REPLAY.possible(store, sorted(set(numbers)))
+    for number in numbers:
+        if number not in open_numbers:
+            raise Permanent(f"There is no open dead letter {number}. Nothing was rehearsed.")
+    return open_numbers
 
 
 @app.command

@@ -101,7 +101,8 @@ async def _run(
     waiting = attempt.deferred
     assert waiting is not None
     now, until = waiting.deferred_at, waiting.gives_up_at
-    await dead_letters.replay(tx, no, operator=Operator("rehearsal"), why="", now=now, gives_up_at=until)
+    operator = Operator("rehearsal", processor.programme.audit_keys)
+    await dead_letters.replay(tx, no, operator=operator, why="", now=now, gives_up_at=until)
     await processor.write_outcomes(tx, attempt, prepared, now)
     raise await _ended(tx, waiting.seq)
 

@@ -11,7 +11,7 @@ import asyncpg
 from tests.fault.load import each_once, publish, tickets
 from tests.fault.mishaps.clock import FILE_BYTES_MAX
 from tests.fault.mishaps.stage import Alert, Calm, Mishap, nothing, running
-from tests.helpers.site import until
+from tests.helpers.site import AUDIT_KEYS, until
 from tests.releases.stores import copies
 from workers import factory
 from workers.broker.declare import declare
@@ -76,7 +76,7 @@ async def _running_with_a_short_drain(stage):
 
 
 async def _give_one_process_a_new_audit_key(stage):
-    stage.site.more["PMP_AUDIT_KEYS"] = json.dumps({"a2": "a made-up second key of the audit trail"})
+    stage.site.more["PMP_AUDIT_KEYS"] = json.dumps({"a2": "a made-up second key of the audit trail"} | AUDIT_KEYS)
     await stage.start("relay")
     await _send_and_see_it_wait(stage)
 

@@ -12,7 +12,7 @@ from starlette.responses import HTMLResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
-from messages.errors import PmpError
+from messages.errors import AuditKeyMissing, PmpError
 from workers.serving.guard import Guard
 from workers.serving.styles import stylesheet_route
 from workers.settings.web import Right
@@ -94,6 +94,7 @@ async def _sign_out(site: Site, request: Request) -> Response:
 
 
 async def _away(site: Site, _: Request, error: Exception) -> Response:
-    """Say that the database does not answer. The page that is open keeps its last state."""
-    text = site.templates.get_template("away.html").render(why=shown.words(str(error)))
+    """Say that a key is missing, or that the database does not answer. The page that is open keeps its last state."""
+    template = "key_missing.html" if isinstance(error, AuditKeyMissing) else "away.html"
+    text = site.templates.get_template(template).render(why=shown.words(str(error)))
     return HTMLResponse(text, 503)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Final
@@ -14,7 +14,7 @@ from handlers.operations.needs import running
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import Cause, Status
-from workers.operating.operator_actions import DISCARD, REPLAY, Action, Decision, Extra, spaced
+from workers.operating.operator_actions import DISCARD, REPLAY, Decision, spaced
 from workers.operating.rehearsal import Rehearsal
 from workers.web.console import shown
 from workers.web.console.shown import Shown
@@ -100,19 +100,23 @@ async def _perform(visit: Visit, chosen: str, numbers: Sequence[int], decision: 
             return visit.go(path, tried.text, is_refusal=not tried.is_good)
         case "replay":
             pace = spaced(visit.now, per_second=_PER_SECOND, defer_days=site.programme.policy.defer_days)
-            site.in_background(_act_on_all(visit, REPLAY, numbers, decision, pace))
+            await _start_action(visit, REPLAY.perform(site.store, numbers, decision, pace))
             return visit.go(path, f"{messages} will run again, {_PER_SECOND:g} a second.")
         case "discard":
-            site.in_background(_act_on_all(visit, DISCARD, numbers, decision))
+            await _start_action(visit, DISCARD.perform(site.store, numbers, decision))
             return visit.go("/failures", f"{messages} will be discarded.")
     return visit.refuse(path, "Nothing was done. Choose one of the buttons.")
 
 
-async def _act_on_all(
-    visit: Visit, action: Action, numbers: Sequence[int], decision: Decision, extra: Extra = lambda _: {}
-) -> None:
+async def _start_action(visit: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
+    """Wait for the first transaction, so that the operator sees if the action cannot be done. Do the rest in the background."""
+    await anext(results)
+    visit.site.in_background(_finish_action(visit, results))
+
+
+async def _finish_action(visit: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
     """Act on each dead letter. If the process ends meanwhile, the rest stays open, and the operator decides again."""
-    async for _ in action.perform(visit.site.store, numbers, decision, extra):
+    async for _ in results:
         visit.site.snapshots.forget()
 
 
