@@ -35,6 +35,19 @@ async def claim(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime
     return await run_with(tx, "sweeps.claim", sweep=sweep, for_date=on, ran_at=now, ran_by=by) > 0
 
 
+async def acquire_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime, duration: timedelta) -> bool:
+    """Reserve the run of a date for a machine. Return False if it was reserved or renewed within ``duration``."""
+    expired_at = now - duration
+    return (
+        await run_with(tx, "sweeps.lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by, expired_at=expired_at) > 0
+    )
+
+
+async def renew_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> None:
+    """Store that the machine is still working on the run that it has reserved."""
+    await run_with(tx, "sweeps.renew_lease", sweep=sweep, for_date=on, ran_at=now, ran_by=by)
+
+
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:
     """Note a step of a run, and keep other machines' steps waiting until the commit. Return the notices of all steps."""
     (row,) = await tx.rows("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)

@@ -54,3 +54,12 @@ WHERE digest_sections.for_date <= excluded.for_date
 
 -- name: kept_section
 SELECT for_date, found FROM digest_sections WHERE place = :place
+
+-- name: lease
+-- Reserves a run that counts only when it has a result. Changes 0 rows while an earlier reservation is still being renewed.
+INSERT INTO sweep_runs (sweep, for_date, ran_at, ran_by, notices) VALUES (:sweep, :for_date, :ran_at, :ran_by, 0)
+ON CONFLICT (sweep, for_date) DO UPDATE SET ran_at = excluded.ran_at, ran_by = excluded.ran_by
+WHERE sweep_runs.ran_at <= :expired_at
+
+-- name: renew_lease
+UPDATE sweep_runs SET ran_at = :ran_at WHERE sweep = :sweep AND for_date = :for_date AND ran_by = :ran_by
