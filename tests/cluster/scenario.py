@@ -27,6 +27,10 @@ from workers.runtime import logs
 ROLES = ("worker", "relay", "scheduler")
 PER_SECOND = 10
 LOST_SECONDS = 240.0
+_ALERTS_OF_A_NEW_SITE = {"drugs_missing"}
+_ALERT_POLL_SECONDS = 10
+_FALSE_ALERT_SECONDS = 120
+"""How long a node stays down. A queue with an unknown reader would be reported within this time."""
 _AMQP_URL = f"amqp://pmp:{PASSWORD}@mq/pmp?heartbeat=5"
 _MANAGEMENT_URL = f"http://pmp:{PASSWORD}@mq:15672"
 _PMP = str(Path(sys.executable).with_name("pmp"))
@@ -91,14 +95,19 @@ class Cluster:
             say(f"{role} on {machine.name} ended with {process.returncode}; it starts again")
             await asyncio.sleep(5)
 
-    async def pmp(self, *argv: str) -> str:
-        """Run the command ``pmp`` on app2 and return its output."""
+    async def alerts(self) -> dict[str, str]:
+        """Return the text of each operator alert by its name, without those that every new site has."""
+        status = json.loads(await self.pmp("status", "--json", may_fail=True))
+        return {need["name"]: need["text"] for need in status["needs"] if need["name"] not in _ALERTS_OF_A_NEW_SITE}
+
+    async def pmp(self, *argv: str, may_fail: bool = False) -> str:
+        """Run the command ``pmp`` on app2 and return its output. With ``may_fail``, any exit code will do if there is output."""
         process = await asyncio.create_subprocess_exec(
             *self.machines["app2"].command(_PMP, *argv),
             env=os.environ | self.site.variables, stdout=asyncio.subprocess.PIPE,
         )  # fmt: skip
         output, _ = await process.communicate()
-        if process.returncode:
+        if process.returncode and not (may_fail and output):
             raise SystemExit(f"pmp {' '.join(argv)}: exit code {process.returncode}\n{output.decode()}")
         return output.decode()
 
@@ -147,7 +156,7 @@ class Scenario:
         faults = {
             "nothing, for comparison": self.nothing,
             "RabbitMQ: the queue's leader cut off for 40 s": self.broker_cut_off,
-            "RabbitMQ: the queue's leader lost its power, and came back after 20 s": self.broker_lost,
+            "RabbitMQ: the queue's leader lost its power, and came back after 2 min": self.broker_lost,
             "app1 cut off from everything for 40 s": self.worker_cut_off,
             "app2 with 100 ms more delay in each direction for 20 s": self.worker_slow,
             "PostgreSQL: the primary lost its power, and the standby was promoted after 5 s": self.database_lost,
@@ -181,6 +190,29 @@ class Scenario:
         self.latest = max(self.latest, end - healed)
         pause, message, mail = self.load.pause(begin, end, effects)
         say(f"{pause:3.0f} s {message:14.0f} s {mail:13.0f} s {end - healed:4.0f} s  {name}")
+        await self._wait_until_no_alerts(name)
+
+    async def _wait_until_no_alerts(self, fault: str) -> None:
+        """Fail unless all operator alerts end by themselves after the machines are healed."""
+        deadline = time.monotonic() + LOST_SECONDS
+        while alerts := await self.cluster.alerts():
+            if time.monotonic() > deadline:
+                raise SystemExit(f"{fault}: these alerts stay: {alerts}")
+            await asyncio.sleep(_ALERT_POLL_SECONDS)
+
+    async def _expect_node_alert(self, node: RabbitMQ) -> None:
+        """Fail unless an alert names the node that is down, and nothing else is reported."""
+        name = f"rabbit@{node.machine.name}"
+        deadline = time.monotonic() + _FALSE_ALERT_SECONDS
+        alerts: dict[str, str] = {}
+        while time.monotonic() < deadline:
+            await asyncio.sleep(_ALERT_POLL_SECONDS)
+            alerts = await self.cluster.alerts()
+            if "queue_stalled" in alerts:
+                raise SystemExit(f"{name} is down, and there is a false alert: {alerts}")
+        if list(alerts) != ["broker_node_down"] or name not in alerts["broker_node_down"]:
+            raise SystemExit(f"{name} is down, but the alerts are {alerts}")
+        say(f"Alert: {alerts['broker_node_down']}")
 
     async def nothing(self) -> None:
         """Let the cluster work."""
@@ -194,10 +226,10 @@ class Scenario:
         node.machine.heal()
 
     async def broker_lost(self) -> None:
-        """The other two elect a leader."""
+        """The other two elect a leader, and an alert names the node."""
         node = await self.cluster.leader()
         node.machine.lose_power()
-        await asyncio.sleep(20)
+        await self._expect_node_alert(node)
         node.machine.heal()
         node.start()
 
@@ -283,7 +315,7 @@ async def main(root: Path, words: Sequence[str]) -> None:
     say(f"pmp reconcile: clean: {found['clean']}, {found['taken']:,} messages")
     if not found["clean"] or twice or scenario.latest > 60:
         raise SystemExit(f"Wrong: {found['offences']} {twice}, done {scenario.latest:.0f} s after a fault")
-    say("Nothing was lost, and nothing happened twice.")
+    say("Nothing was lost, nothing happened twice, and no alert stayed.")
 
 
 if __name__ == "__main__":

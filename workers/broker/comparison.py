@@ -76,6 +76,8 @@ def _compare_broker(broker: BrokerState) -> Iterator[Finding]:
     is_off = any(flag.name == "stream_queue" and flag.state != "enabled" for flag in broker.feature_flags or ())
     if is_off and broker.version < (4, 0):
         yield finding("broker.feature_flag", "broker")
+    for node in broker.stopped_nodes:
+        yield finding("node.down", node)
     if broker.alarms is None:
         yield finding("alarm.unseen", "broker")
     for alarm in broker.alarms or ():

@@ -66,6 +66,7 @@ class _Overview(State):
 
 class _Node(State):
     name: str
+    running: bool = True
 
 
 class _Alarms(State):
@@ -123,6 +124,7 @@ class Management:
             alarms=await self.alarms(),
             has_statistics=not overview.disable_stats,
             nodes=await self.nodes(),
+            stopped_nodes=await self.list_stopped_nodes() or (),
         )
         return with_computed_policies(listed)
 
@@ -130,6 +132,11 @@ class Management:
         """Return the names of the cluster's nodes, also of those that are down. None if this user may not list them."""
         nodes = await self._all_or_none(_Node, "nodes")
         return None if nodes is None else tuple(node.name for node in nodes)
+
+    async def list_stopped_nodes(self) -> tuple[str, ...] | None:
+        """Return the names of the nodes that are down or unreachable. None if this user may not list the nodes."""
+        nodes = await self._all_or_none(_Node, "nodes")
+        return None if nodes is None else tuple(sorted(node.name for node in nodes if not node.running))
 
     async def version(self) -> Version:
         """Return the major and minor version of the broker."""

@@ -1,4 +1,4 @@
-"""Check regularly that the queues and the journal have their replicas. Nodes that join a cluster get none by themselves."""
+"""Check regularly that the cluster's nodes are running, and that the queues and the journal have their replicas on them."""
 
 from __future__ import annotations
 
@@ -10,8 +10,25 @@ from workers.broker.topology import plan
 from workers.runtime.service_loop import Failures
 
 
+async def check_nodes(management: Management, failures: Failures) -> int:
+    """Report the nodes that are down. Return 0, because there is never more to do."""
+    try:
+        stopped_nodes = await management.list_stopped_nodes()
+    except PmpError:  # Nothing is known, so an alert neither begins nor ends.
+        return 0
+    fault = None
+    if stopped_nodes:
+        subject = "A RabbitMQ node is" if len(stopped_nodes) == 1 else "RabbitMQ nodes are"
+        fault = f"{subject} down or unreachable: {', '.join(stopped_nodes)}"
+    await failures.report(AlertKey("broker_node_down", machine=failures.machine).text, fault)
+    return 0
+
+
 async def check_replicas(management: Management, failures: Failures) -> int:
-    """Check once. Return 0, because there is never more to do."""
+    """Report missing replicas. Nodes that join a cluster get none by themselves.
+
+    Return 0, because there is never more to do.
+    """
     try:
         nodes = await management.nodes() or ()
         queues = {queue.name: queue for queue in await management.queues()} if len(nodes) > 1 else {}

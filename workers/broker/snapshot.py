@@ -151,6 +151,8 @@ class BrokerState:
     alarms: tuple[Alarm, ...] | None
     has_statistics: bool = True
     nodes: tuple[str, ...] | None = ()
+    stopped_nodes: tuple[str, ...] = ()
+    """The nodes of the cluster that are down or unreachable."""
 
     @property
     def queue_bindings(self) -> frozenset[Binding]:

@@ -13,9 +13,10 @@ from datetime import datetime
 from typing import Final, Protocol
 
 from handlers.operations.alert_keys import AlertKey
-from messages.errors import PmpError, StoreFull
+from messages.errors import BrokerAway, Misconfigured, PmpError, StoreFull
 from store.operations import flow
 from store.operations.overview import DAY
+from workers.broker.management import Management
 from workers.runtime.logs import place_of
 from workers.runtime.service_loop import Failures
 
@@ -75,6 +76,8 @@ class StallCheck:
     consumers: Sequence[_Watched]
     failures: Failures
     _samples: deque[_Sample] = field(default_factory=lambda: deque(maxlen=_CHECKS_WITH_CAUSE))
+    management: Management | None = None
+    """Tells whether a RabbitMQ node is down. Without it, that cannot be told from an unknown reader."""
 
     async def run_once(self) -> int:
         """Check once. Return 0, because there is never more to do."""
@@ -88,21 +91,43 @@ class StallCheck:
                 elif progress.checks >= (_CHECKS_WITH_CAUSE if progress.cause else _CHECKS_WITHOUT_CAUSE):
                     cause = progress.cause.removesuffix(".") or "A worker does not finish its batch"
                     faults[consumer.queue] = f"Messages in {consumer.queue} are not handled. {cause}"
-        for queue in await self._read_by_strangers():
-            faults[queue] = faults[queue] or f"Messages in {queue} go to a reader that is not a running worker"
+        for queue, reader_fault in (await self._check_readers()).items():
+            faults[queue] = faults[queue] or reader_fault
         await self.failures.report(AlertKey("disk_full", "database", self.failures.machine).text, why_full)
         for queue, fault in faults.items():
             await self.failures.report(AlertKey("queue_stalled", queue, self.failures.machine).text, fault)
         return 0
 
-    async def _read_by_strangers(self) -> list[str]:
-        """Return the queues that had more readers than the site had workers, such as a frozen one or somebody's script."""
+    async def _check_readers(self) -> dict[str, str]:
+        """Return a sentence for each queue that has an unknown reader."""
         readers = {
             each.queue: each.other_readers for each in self.consumers if each.other_readers and not each.is_paused
         }
-        if not readers:
+        is_node_down = await self._is_node_down() if readers else False
+        if not readers or is_node_down:
+            # A quorum queue still counts the consumers of an unreachable node, although they get no messages.
             self._samples.clear()
-            return []
+            return {}
+        other_cause = ", or a RabbitMQ node is down" if is_node_down is None else ""
+        return {
+            queue: f"Messages in {queue} go to a reader that is not a running worker{other_cause}"
+            for queue in await self._read_by_strangers(readers)
+        }
+
+    async def _is_node_down(self) -> bool | None:
+        """Return whether a RabbitMQ node is down, or None if this site's settings do not let us find out."""
+        if self.management is None:
+            return None
+        try:
+            stopped_nodes = await self.management.list_stopped_nodes()
+        except BrokerAway:  # The API runs on the nodes, and it also stalls until they have noticed the loss of one.
+            return True
+        except Misconfigured:
+            return None
+        return None if stopped_nodes is None else bool(stopped_nodes)
+
+    async def _read_by_strangers(self, readers: Mapping[str, int]) -> list[str]:
+        """Return the queues that had more readers than the site had workers, such as a frozen one or somebody's script."""
         since = self.failures.clock() - DAY
         processes = await self.failures.store.read(lambda tx: flow.processes(tx, since=since))
         self._samples.append(_Sample(readers, {each.machine: each.seen_at for each in processes if each.queues}))

@@ -7,7 +7,7 @@ from datetime import timedelta
 from functools import partial
 
 from workers.broker.intake import CHECK_SECONDS, IntakeCheck
-from workers.broker.replicas import check_replicas
+from workers.broker.replicas import check_nodes, check_replicas
 from workers.factory import management_of
 from workers.operating.key_check import KeyCheck
 from workers.recovery import ownership
@@ -59,4 +59,5 @@ def _check_recoverability(process: Process) -> None:
     if process.notes.is_on is not False:
         process.serve("journal check", check.run_once, poll_seconds=CHECK_SECONDS)
     if management := management_of(process.settings):
+        process.serve("nodes", partial(check_nodes, management, process.failures), poll_seconds=CHECK_SECONDS)
         process.serve("replicas", partial(check_replicas, management, process.failures), poll_seconds=CHECK_SECONDS)

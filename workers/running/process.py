@@ -22,7 +22,7 @@ from workers.consuming.pauses import LOOK_SECONDS, Pauses
 from workers.consuming.processor import Processor
 from workers.consuming.queue_consumer import Consumer
 from workers.consuming.stalls import StallCheck
-from workers.factory import now, open_store, programme_of, use_patient_secret
+from workers.factory import management_of, now, open_store, programme_of, use_patient_secret
 from workers.recovery.journal_notes import JournalNotes
 from workers.recovery.notes import NoteWriter
 from workers.recovery.ownership import Ownership
@@ -89,7 +89,8 @@ class Process:
             self.start(consumer.run())
         self.serve("pauses", self.pauses.run_once, poll_seconds=LOOK_SECONDS)
         if self.consumers:
-            self.serve("stalls", StallCheck(self.consumers, self.failures).run_once, poll_seconds=CHECK_SECONDS)
+            stalls = StallCheck(self.consumers, self.failures, management=management_of(self.settings))
+            self.serve("stalls", stalls.run_once, poll_seconds=CHECK_SECONDS)
         if self.notes.is_on is not False:
             self.serve("journal", self.notes.run_once)
 
@@ -113,8 +114,10 @@ class Process:
 
 
 @asynccontextmanager
-async def open_process(settings: Settings) -> AsyncIterator[Process]:
+async def open_process(settings: Settings, *, machine: str | None = None) -> AsyncIterator[Process]:
     """Open the store, the journal and the threads. SIGTERM and SIGINT set ``stopping``.
+
+    ``machine`` is the name under which failures are stored, if it is not this process's own.
 
     Raises:
         Misconfigured: a kind has no handler, the store cannot be used, or the virtual host is another store's.
@@ -135,7 +138,7 @@ async def open_process(settings: Settings) -> AsyncIterator[Process]:
             processor=replace(processor, wake=new_work.send, send_privately=answers.send, notes=notes),
             notes=notes,
             watchdog=stack.enter_context(Watchdog(settings.handler_seconds)),
-            failures=Failures(store, now, settings.machine),
+            failures=Failures(store, now, machine or settings.machine),
             pauses=Pauses(store, ()),
             new_work=new_work,
             stopping=stack.enter_context(stop_signals(asyncio.Event())),

@@ -8,10 +8,10 @@ import pytest
 from handlers.operations import needs
 from handlers.program.policy import Policy
 from tests.helpers.databases import sqlite_store
-from workers.broker.comparison import missing_replicas
+from workers.broker.comparison import compare, missing_replicas
 from workers.broker.management import Management
-from workers.broker.replicas import check_replicas
-from workers.broker.snapshot import QueueState
+from workers.broker.replicas import check_nodes, check_replicas
+from workers.broker.snapshot import BrokerState, QueueState
 from workers.broker.topology import FILES, JOURNAL, plan
 from workers.runtime.service_loop import Failures
 
@@ -53,3 +53,39 @@ async def test_the_alert_ends_with_the_new_replica(tmp_path, monkeypatch):
         assert [await is_raised(), await is_raised()] == [False, True]
         members.append("rabbit@mq2")
         assert not await is_raised()
+
+
+@pytest.mark.parametrize(
+    ("stopped", "text"),
+    [
+        ({"rabbit@mq2"}, "A RabbitMQ node is down or unreachable: rabbit@mq2"),
+        ({"rabbit@mq5", "rabbit@mq1"}, "RabbitMQ nodes are down or unreachable: rabbit@mq1, rabbit@mq5"),
+    ],
+)
+async def test_a_node_that_is_down_is_named_until_it_is_back(tmp_path, monkeypatch, stopped, text):
+    stopped_now = set()
+
+    async def ask(self, method, path, **_):
+        names = [f"rabbit@mq{number}" for number in range(1, 6)]
+        return json.dumps([{"name": name, "running": name not in stopped_now} for name in names]).encode()
+
+    monkeypatch.setattr(Management, "ask", ask)
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        failures = Failures(store, lambda: NOW, "app1:1")
+
+        async def check():
+            await check_nodes(Management("", "pmp"), failures)
+            snapshot = await store.read(lambda tx: needs.look(tx, Policy(), NOW))
+            return [(need.urgency, need.text) for need in snapshot.needs if need.name == "broker_node_down"]
+
+        assert [await check(), await check()] == [[], []]
+        stopped_now.update(stopped)
+        assert [await check(), await check()] == [[], [("today", text)]]
+        stopped_now.clear()
+        assert await check() == []
+
+
+def test_the_doctor_names_a_node_that_is_down():
+    broker = BrokerState((4, 2), {}, {}, (), (), (), (), (), stopped_nodes=("rabbit@mq2",))
+    (finding,) = [finding for finding in compare(plan(), broker, 300) if finding.id == "node.down"]
+    assert (finding.severity, finding.subject) == ("fault", "rabbit@mq2")

@@ -8,7 +8,7 @@ import pytest
 
 from handlers.operations import needs
 from handlers.program.policy import Policy
-from messages.errors import StoreAway, StoreFull
+from messages.errors import BrokerAway, StoreAway, StoreFull
 from store.operations import flow
 from tests.helpers.databases import sqlite_store
 from tests.helpers.running import process, runs_well
@@ -126,3 +126,39 @@ async def test_another_reader_is_a_fault_only_if_it_shows_no_life(worker):
     assert list(await worker.alerts_after(4)) == ["queue_stalled"]
     worker.consumer.other_readers = 0
     assert await worker.alerts_after(1) == {}
+
+
+class Cluster:
+    """Stands in for the management API."""
+
+    def __init__(self, answer):
+        self.answer = answer
+
+    async def list_stopped_nodes(self):
+        if isinstance(self.answer, Exception):
+            raise self.answer
+        return self.answer
+
+
+@pytest.mark.parametrize("answer", [("rabbit@mq2",), BrokerAway("The management API does not answer.")])
+async def test_the_consumers_of_a_lost_node_are_not_unknown_readers(worker, answer):
+    cluster = worker.check.management = Cluster(answer)
+    worker.consumer.other_readers = 1
+    assert await worker.alerts_after(8) == {}
+    cluster.answer = ()
+    assert await worker.alerts_after(3) == {}
+    assert (await worker.alerts_after(1))["queue_stalled"].endswith("a reader that is not a running worker")
+
+
+async def test_a_real_stall_is_reported_while_a_node_is_down(worker):
+    worker.check.management = Cluster(("rabbit@mq2",))
+    worker.consumer.other_readers = 1
+    async with worker.holding(1):
+        assert "are not handled" in (await worker.alerts_after(6))["queue_stalled"]
+
+
+@pytest.mark.parametrize("management", [None, Cluster(None)], ids=["no management API", "no permission"])
+async def test_without_the_list_of_nodes_both_causes_are_named(worker, management):
+    worker.check.management = management
+    worker.consumer.other_readers = 1
+    assert (await worker.alerts_after(4))["queue_stalled"].endswith("or a RabbitMQ node is down")
