@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, follow_up_section
+from handlers.operations.component_failures import select_current
 from store.contract import as_text
 from store.messaging import bounces
-from store.operations import audit, failures, overview
+from store.operations import audit, failures, flow, overview
 from store.operations.failures import Failure
 from store.operations.overview import Cause, OutboxCount
 
@@ -58,7 +59,10 @@ def _age(one: Cause | OutboxCount, context: DigestContext) -> str:
 @follow_up_section(79, "Parts of the system that fail", _FORWARD)
 async def failing(context: DigestContext) -> list[Entry]:
     """Return the parts of the system that fail now."""
-    return [_failure(one, context) for one in await failures.current(context.tx, after=context.since_last[0])]
+    since = context.since_last[0]
+    stored = await failures.current(context.tx, after=since)
+    processes = await flow.processes(context.tx, since=since)
+    return [_failure(failure, context) for failure in select_current(stored, processes, context.now)]
 
 
 def _failure(one: Failure, context: DigestContext) -> Entry:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from typing import Final
 
-from handlers.operations import bounces, recoverability
+from handlers.operations import bounces, component_failures, recoverability
 from handlers.operations.alert_keys import COMPONENT_FAILS, parse_alert_key
 from handlers.operations.need_help import HELP, Urgency
 from handlers.program.dates import age, counted
@@ -53,8 +53,7 @@ class Snapshot:
     needs: Sequence[Need]
 
 
-SILENT: Final = timedelta(minutes=2)
-"""Processes write every 30 seconds. After four missed times they count as gone."""
+SILENT: Final = component_failures.HEARTBEAT_TIMEOUT
 _NOT_SENT_MAX = timedelta(minutes=10)
 _RETRY_LATE = timedelta(minutes=5)
 _BACKLOG_LATE = timedelta(minutes=30)
@@ -271,13 +270,12 @@ def _sweep_missed(status: Status, pauses: Sequence[Pause], policy: Policy) -> It
 
 
 def _part_fails(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:
-    for one in status.troubles:
-        if parse_alert_key(one.part).alert != COMPONENT_FAILS:
-            continue
-        if one.last_at - one.since_at >= _RETRY_LATE or status.seen_at - one.since_at >= _RETRY_LATE:
-            often = f"{counted(one.failures, 'time')} in {age(one.since_at, status.seen_at)}"
-            detail = f"{one.error}, {often}. It is tried again. The log has more."
-            yield Need("part_fails", "now", f"This part fails: {one.part}", detail, "pmp status")
+    for failure in component_failures.select_current(status.troubles, status.processes, status.seen_at):
+        is_lasting = status.seen_at - failure.since_at >= _RETRY_LATE
+        if is_lasting and parse_alert_key(failure.part).alert == COMPONENT_FAILS:
+            often = f"{counted(failure.failures, 'time')} in {age(failure.since_at, status.seen_at)}"
+            detail = f"{failure.error}, {often}. It is tried again. The log has more."
+            yield Need(COMPONENT_FAILS, "now", f"This part fails: {failure.part}", detail, "pmp status")
 
 
 def _uploads(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Need]:

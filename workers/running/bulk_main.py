@@ -36,10 +36,10 @@ def main() -> int:
     report = partial(_send, os.fdopen(os.dup(1), "wb"))
     os.dup2(2, 1)  # Nothing else may write to the parent.
     with suppress(EOFError):
-        settings, roles = pickle.load(sys.stdin.buffer)  # noqa: S301 - only our parent writes there
+        settings, roles, parent_machine = pickle.load(sys.stdin.buffer)  # noqa: S301 - only our parent writes there
         threading.Thread(target=_end_with_parent, daemon=True).start()
         try:
-            run(_work(settings, roles, report))
+            run(_work(settings, roles, parent_machine, report))
         except Misconfigured as error:
             report(error)
         except Exception as error:  # noqa: BLE001 - Python's traceback could show the values of a message
@@ -50,8 +50,11 @@ def main() -> int:
     return EXIT_CODE
 
 
-async def _work(settings: Settings, roles: Collection[str], report: Callable[[Report], None]) -> None:
-    async with open_process(settings) as process:
+async def _work(
+    settings: Settings, roles: Collection[str], parent_machine: str, report: Callable[[Report], None]
+) -> None:
+    # Only the parent has a heartbeat. Under its name, a failure counts while the parent runs, and the next child can end it.
+    async with open_process(settings, machine=parent_machine) as process:
         process.processor.count = report
         process.processor.wake = partial(_wake, process, report)
         work = BulkWork(process, roles)

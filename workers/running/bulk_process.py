@@ -15,13 +15,15 @@ import sys
 import time
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 import structlog
 
+from handlers.operations.alert_keys import COMPONENT_FAILS, AlertKey
 from messages.errors import Misconfigured, StoreUnusable, Transient
 from workers.consuming.queue_consumer import Consumer
 from workers.running.consumers import BULK_QUEUES
+from workers.running.hang_detection import IdleTimer
 from workers.running.process import Process
 from workers.runtime import metrics
 from workers.runtime.service_loop import wait_for_any
@@ -32,6 +34,8 @@ BULK_COMMAND: Final = (sys.executable, "-P", "-m", "workers.running.bulk_main")
 WAKE_BACKLOG: Final = signal.SIGUSR1  # Unlike a pipe, a signal never blocks its sender.
 STATE_SECONDS: Final = 1.0
 _SILENT_SECONDS = 60.0  # Far more than a child at low priority waits for a core.
+_STABLE_SECONDS = 120.0
+"""After two crashes in a row, a child must work this long. Otherwise each start would end the failure, and hide a crash loop."""
 _RESTART_SECONDS_FIRST, _RESTART_SECONDS_MAX = 1.0, 30.0
 
 
@@ -46,17 +50,20 @@ Report = State | metrics.Commit | Misconfigured | Literal["new_work"]
 
 
 class BulkProcess:
-    """Stands in for the ``BulkWork`` of the child, and starts the child again whenever it ends."""
+    """Stands in for the ``BulkWork`` of the child, and starts the child again whenever it ends or hangs."""
 
     consumers: Sequence[Consumer] = ()
 
     def __init__(self, process: Process, roles: Collection[str], command: Sequence[str]) -> None:
         self._process, self._roles, self._command = process, tuple(roles), command
-        self._part = f"bulk process on {process.settings.machine}"
+        self._part = AlertKey(COMPONENT_FAILS, "bulk process", process.settings.machine).text
         self._child: subprocess.Popen[bytes] | None = None
         self._state: State | None = None
         """The last report of the present child."""
         self._heard_at, self._restart_seconds = 0.0, _RESTART_SECONDS_FIRST
+        self._ready_at: float | None = None
+        """When the present child first reported that it is ready."""
+        self._crashes_in_a_row = 0
         self._was_ready = asyncio.Event()
         self._fatal: Misconfigured | None = None
 
@@ -85,25 +92,25 @@ class BulkProcess:
         if not self._is_heard():
             await self._process.failures.report(self._part, "It does not answer, so files and imports wait.")
             await wait_for_any(self._process.stopping, seconds=_RESTART_SECONDS_MAX)
-        elif self._state is not None and self._state.is_ready:
+        elif self._ready_at is not None and self._crashes_in_a_row <= 1:
             await self._process.failures.clear(self._part)
         return 0
 
     async def _keep_running(self) -> None:
         stopping = self._process.stopping
         while not stopping.is_set():
-            code = await self._run_child()
+            how = await self._run_child()
             if self._fatal is not None:
                 raise self._fatal
             if not stopping.is_set():
-                how = f"by signal {-code}" if code < 0 else f"with code {code}"
+                self._crashes_in_a_row += 1
                 with suppress(Transient):  # then only the log has it
-                    await self._process.failures.report(self._part, f"It ended {how}, and is started again.")
+                    await self._process.failures.report(self._part, f"It {how}, and is started again.")
                 await wait_for_any(stopping, seconds=self._restart_seconds)
                 self._restart_seconds = min(2 * self._restart_seconds, _RESTART_SECONDS_MAX)
 
-    async def _run_child(self) -> int:
-        """Return the child's exit code. When this process stops, the child finishes its messages, too."""
+    async def _run_child(self) -> str:
+        """Run one child, and return how it ended. When this process stops, the child finishes its messages, too."""
         # The child imports the same code as we do, wherever that is. It must not talk to systemd in our name.
         variables = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "NOTIFY_SOCKET": ""}
         child = self._child = subprocess.Popen(  # noqa: S603, ASYNC220 - our own command, which starts at once
@@ -113,21 +120,41 @@ class BulkProcess:
         ended = asyncio.ensure_future(asyncio.to_thread(self._listen, child, asyncio.get_running_loop()))
         stop = asyncio.ensure_future(self._process.stopping.wait())
         try:
-            await asyncio.wait([ended, stop], return_when=asyncio.FIRST_COMPLETED)
+            if await self._watch_for_hang(child.pid, ended, stop):
+                log.error("bulk_process_hangs")
+                return "hung, was killed"
             child.terminate()
-            return await asyncio.shield(ended)
+            code = await asyncio.shield(ended)
+            return f"ended by signal {-code}" if code < 0 else f"ended with code {code}"
         finally:
             stop.cancel()
             child.kill()
             await ended
-            self._child = self._state = None
+            self._child = self._state = self._ready_at = None
+
+    async def _watch_for_hang(self, pid: int, *ends: asyncio.Future[Any]) -> bool:
+        """Return True when the child hangs, or False when one of ``ends`` is done.
+
+        This must not use the database, because the child may hold its write lock. A child that computes without end is
+        stopped by its own watchdog.
+        """
+        idle_timer = IdleTimer(pid, STATE_SECONDS)
+        while True:
+            heard_at = self._heard_at
+            done, _ = await asyncio.wait(ends, timeout=STATE_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+            if done:
+                return False
+            if self._heard_at != heard_at:
+                idle_timer.reset()
+            if idle_timer.sample() >= _SILENT_SECONDS:
+                return True
 
     def _listen(self, child: subprocess.Popen[bytes], loop: asyncio.AbstractEventLoop) -> int:
         """Give the child its settings, and pass on its reports until it has ended."""
         assert child.stdin is not None
         assert child.stdout is not None
         with suppress(BrokenPipeError), child, suppress(EOFError, pickle.UnpicklingError):
-            pickle.dump((self._process.settings, self._roles), child.stdin)
+            pickle.dump((self._process.settings, self._roles, self._process.settings.machine), child.stdin)
             child.stdin.flush()
             while True:
                 loop.call_soon_threadsafe(self._hear, pickle.load(child.stdout))  # noqa: S301 - only our child writes there
@@ -139,8 +166,7 @@ class BulkProcess:
             case State():
                 self._state = report
                 if report.is_ready:
-                    self._was_ready.set()
-                    self._restart_seconds = _RESTART_SECONDS_FIRST
+                    self._note_ready()
             case metrics.Commit():
                 metrics.count_commit(report)
             case Misconfigured() if isinstance(report, StoreUnusable) or not self._was_ready.is_set():
@@ -149,3 +175,11 @@ class BulkProcess:
                 log.error("bulk_process_refused", reason=str(report))
             case "new_work":
                 self._process.new_work.send()
+
+    def _note_ready(self) -> None:
+        self._was_ready.set()
+        self._restart_seconds = _RESTART_SECONDS_FIRST
+        if self._ready_at is None:
+            self._ready_at = self._heard_at
+        if self._heard_at - self._ready_at >= _STABLE_SECONDS:
+            self._crashes_in_a_row = 0

@@ -37,7 +37,7 @@ class BulkWork:
         if "worker" in roles:
             threads = process.stack.enter_context(ThreadPoolExecutor(THREADS, thread_name_prefix="prepare-bulk"))
             processor = replace(process.processor, threads=threads)
-            build = Consumers(process.settings, processor, process.watchdog, self._large_job)
+            build = Consumers(process.settings, processor, process.watchdog, self._large_job, process.failures.machine)
             lists = BacklogWorker(build.turns(RECORDS), process.failures)
             self.consumers, self.wake_backlog = [*build.bulk(), lists], lists.has_work.send
 
@@ -45,7 +45,8 @@ class BulkWork:
         """Start the scheduler's services. ``Process.begin`` starts the consumers."""
         if "scheduler" not in self._roles:
             return
-        process, machine = self._process, self._process.settings.machine
+        process = self._process
+        machine = process.failures.machine
         store, programme, clock = process.processor.store, process.processor.programme, process.processor.clock
         scheduler = Scheduler(store, programme, clock, machine, process.processor.wake, lambda: process.pauses.parts)
         scheduler.is_clock_wrong = ClockCheck(process.failures).is_wrong

@@ -43,12 +43,14 @@ class Consumers:
     watchdog: Watchdog
     large_job: AbstractAsyncContextManager[None] = field(default_factory=nullcontext)
     """Entered for each large file and each batch of an import."""
+    machine: str | None = None
+    """The name under which failures are stored, if it is not this process's own."""
     _quarantine: Quarantine = field(init=False)
     _failures: Failures = field(init=False)
 
     def __post_init__(self) -> None:
         self._quarantine = Quarantine(self.processor, limit=self.watchdog.limit)
-        self._failures = Failures(self.processor.store, self.processor.clock, self.settings.machine)
+        self._failures = Failures(self.processor.store, self.processor.clock, self.machine or self.settings.machine)
 
     def interactive(self, wake_backlog: Callable[[], None]) -> list[QueueConsumer]:
         """Return the consumers of all queues but the bulk ones, also of the broker's dead letters and of unrouted messages."""

@@ -237,14 +237,16 @@ class Scheduler:
         """Claim the day, then clean up in short transactions. Interval sweeps run in between.
 
         If a chore fails, the others still run. After the sweep's pause all run again, because this process has claimed the day.
-        If the process stops, the next day does the rest.
+        If the process stops, the next day does the rest. After a failure, the next process does, which ends the alert.
 
         Raises:
             Exception: the error of the first chore that failed, after the others have run.
         """
         is_claimed = await self.store.write(lambda tx: self._claim(tx, sweep, on))
         if not is_claimed and on != self._unfinished.get(sweep.name):
-            return None
+            has_failed = await self.store.read(lambda tx: failures.count(tx, _part(sweep)))
+            if not has_failed:
+                return None
         self._unfinished[sweep.name] = on
         passed, failed = 0, None
         for chore in sweep.chores:

@@ -152,6 +152,17 @@ async def test_a_chore_that_raises_holds_up_no_other_of_its_sweep(site: Site, mo
     assert await site.open_failures() == []
 
 
+async def test_a_restart_repeats_a_cleanup_that_has_failed(site: Site) -> None:
+    """Otherwise its alert would stay until the next day."""
+    site.broken = {"retention"}
+    await Scheduler(site.store, site.programme, site.clock, "app1:1").run_due()
+    site.broken = set()
+    restarted = Scheduler(site.store, site.programme, site.clock, "app1:2")
+    assert await restarted.run_due() == ["retention"]
+    assert await site.open_failures() == []
+    assert await restarted.run_due() == []
+
+
 async def test_one_that_keeps_failing_is_counted_and_stands_in_the_digest(site: Site) -> None:
     """Since when it was, and how often, is not forgotten; the pauses end at five minutes."""
     site.broken = {"password_expiry"}
