@@ -346,7 +346,14 @@ def _paused(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[Need
     for one in pauses:
         if status.seen_at - one.since_at > _LONG_PAUSE:
             text = f"{one.part} is paused for {age(one.since_at, status.seen_at)}"
-            yield Need("paused", "today", text, "Resume it, or write down why not.", f"pmp resume {one.part}", one.part)
+            yield Need(
+                "paused",
+                "today",
+                text,
+                "Resume it, or write down why not.",
+                f"pmp resume {one.part} --why TEXT",
+                one.part,
+            )
 
 
 def _drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[Need]:

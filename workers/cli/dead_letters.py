@@ -185,7 +185,7 @@ async def rehearse_(
     return GOOD if found.done and not (found.refused or found.waiting or found.failed) else AT_FAULT
 
 
-async def _require_open(store: Store, numbers: Sequence[int]) -> Sequence[int]:
+async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
     """Return the numbers without repeats, oldest first.
 
     Raises:

@@ -62,7 +62,6 @@ async def test_a_hung_child_is_replaced(hang, monkeypatch, tmp_path):
     assert reports[0] == "It hung, was killed, and is started again."
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux reports that a process waits for a core.")
 async def test_a_silent_child_that_needs_cpu_is_left_running(monkeypatch):
     code = f"import os, time; os.nice(19); end = time.time() + {4 * SILENT_SECONDS}\nwhile time.time() < end: pass"
     async with supervising(code, monkeypatch) as reports:
