@@ -119,7 +119,9 @@ class Cluster:
         """Return whether all nodes run, and each queue has all its members."""
         nodes = await self.ask("nodes")
         queues = await self.ask("queues/pmp")
-        return sum(node["running"] for node in nodes) == 3 and all(len(queue["online"]) == 3 for queue in queues)
+        replicated = [queue for queue in queues if queue["durable"]]  # A worker's own test queue has no replicas.
+        has_all_members = all(len(queue.get("online", ())) == 3 for queue in replicated)
+        return sum(node["running"] for node in nodes) == 3 and has_all_members
 
     async def leader(self) -> RabbitMQ:
         """Return the node that leads the queue of the tickets."""
