@@ -16,6 +16,7 @@ _OPIOIDS = (
 )  # fmt: skip
 """Units a day, for 15 to 80 MME. Even somebody who takes each month's supply in 27 days stays below 90."""
 _TABLETS = _OPIOIDS[:-1]
+_AFTER_SURGERY = ((HYDROCODONE[5], 4), (TRAMADOL, 4), (OXYCODONE[5], 4), (OXYCODONE[5], 6), (OXYCODONE[10], 4))
 _TAPERS = (
     ((OXYCODONE[15], 3), (OXYCODONE[10], 3), (OXYCODONE[5], 3)),
     ((OXYCODONE[20], 2), (OXYCODONE[15], 2), (OXYCODONE[10], 2), (OXYCODONE[5], 2)),
@@ -46,6 +47,18 @@ def short_course(story: Story) -> None:
     days, (drug, a_day) = story.chance.choice((3, 5, 7)), story.chance.choice(_TABLETS[:9])
     for on in story.visits(story.chance.choice((1, 1, 2)), days, early=(-3, -1, 0, 0, 1) if days == 7 else (-2, 0)):
         story.fill(drug, a_day, days, on)
+
+
+def surgery(story: Story) -> None:
+    """Take 20 to 60 MME a day for five or seven days. Three patients in ten get a renewal, up to three days early."""
+    drug, units_a_day = story.chance.choice(_AFTER_SURGERY)
+    days_supply = story.chance.choice((5, 7, 7))
+    first_day = story.some_day()
+    story.fill(drug, units_a_day, days_supply, first_day)
+    if story.chance.random() < 0.3:
+        days_early = story.chance.randint(0, 3)
+        story.variant = "renewed early" if days_early else "renewed on time"
+        story.fill(drug, units_a_day, days_supply, first_day + days_supply - days_early)
 
 
 def no_opioid(story: Story) -> None:
@@ -232,7 +245,7 @@ def two_spellings(story: Story) -> None:
 
 
 KINDS = {
-    short_course: 320, no_opioid: 220, steady_opioid: 180, two_opioids: 50, covering_colleagues: 160, taper: 90,
+    short_course: 200, surgery: 120, no_opioid: 220, steady_opioid: 180, two_opioids: 50, covering_colleagues: 160, taper: 90,
     change_of_opioid: 10, change_of_pharmacy: 100, diabetes: 120, sent_twice: 50, corrected: 30, partial_fill: 30,
     refills: 60, twins: 50, family: 50, nursing_home: 90, addiction_treatment: 40, compounded_cream: 20, just_below: 20,
     two_spellings: 30,

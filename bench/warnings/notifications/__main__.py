@@ -1,0 +1,74 @@
+"""Measure missed reviews, reminders, repeated alerts and the follow-up on pharmacies in a simulated year."""
+
+from __future__ import annotations
+
+import argparse
+import tempfile
+from pathlib import Path
+from random import Random
+
+from bench.drugs import load
+from bench.warnings.arguments import check_arguments, check_version, make_parser
+from bench.warnings.notifications.alerts import compare_alerts, measure_alerts, write_alert_year
+from bench.warnings.notifications.measures import Measure, print_measures
+from bench.warnings.notifications.pharmacies import write_pharmacy_year
+from bench.warnings.notifications.pharmacy_measures import measure_pharmacies
+from bench.warnings.notifications.prescriber_measures import measure_missed_reviews, measure_reminders
+from bench.warnings.notifications.prescribers import write_prescriber_year
+from bench.warnings.notifications.script import Version
+from bench.warnings.people import Census
+from bench.warnings.products import DIRECTORY, packages_in
+
+_PARTS = ("prescribers", "alerts", "pharmacies")
+
+
+def main() -> None:
+    arguments = _parse_arguments()
+    parts = arguments.only or _PARTS
+    with tempfile.TemporaryDirectory(prefix="pmp-bench-") as folder:
+        version = _prepare_version(arguments.other, Path(folder, "measured.db"), arguments.drugs)
+        if "prescribers" in parts:
+            print_measures(_run_prescribers(version, arguments))
+        if "alerts" in parts:
+            print_measures(_run_alerts(version, arguments, Path(folder, "baseline.db")))
+        if "pharmacies" in parts:
+            script, pharmacies = write_pharmacy_year(Random(arguments.seed))
+            print_measures(measure_pharmacies(pharmacies, version.play(script)))
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = make_parser("python -m bench.warnings.notifications", __doc__, oldest_version="0.5.0")
+    parser.add_argument("--baseline", type=Path, help="check that everyone whom this version alerts is still alerted")
+    parser.add_argument("--only", choices=_PARTS, action="append", help="run only this part; may be repeated")
+    arguments = parser.parse_args()
+    check_arguments(parser, arguments)
+    if arguments.baseline:
+        check_version(parser, "--baseline", arguments.baseline)
+    return arguments
+
+
+def _prepare_version(code: Path, database: Path, drugs: Path) -> Version:
+    load(code.resolve(), database, drugs.resolve() / DIRECTORY)
+    return Version(code.resolve(), database)
+
+
+def _run_prescribers(version: Version, arguments: argparse.Namespace) -> list[Measure]:
+    census = Census(arguments.names, Random(arguments.seed))
+    script, practices = write_prescriber_year(census, packages_in(arguments.drugs))
+    transcript = version.play(script)
+    return measure_missed_reviews(practices, transcript) + measure_reminders(practices, transcript)
+
+
+def _run_alerts(version: Version, arguments: argparse.Namespace, baseline_database: Path) -> list[Measure]:
+    census = Census(arguments.names, Random(arguments.seed))
+    script, stories = write_alert_year(census, packages_in(arguments.drugs))
+    transcript = version.play(script)
+    measures = measure_alerts(stories, transcript)
+    if arguments.baseline:
+        baseline = _prepare_version(arguments.baseline, baseline_database, arguments.drugs)
+        measures.append(compare_alerts(stories, transcript, baseline.play(script)))
+    return measures
+
+
+if __name__ == "__main__":
+    main()

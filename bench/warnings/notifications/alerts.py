@@ -1,0 +1,164 @@
+"""Patients at risk whose prescribers have accounts, and how often each prescriber is alerted."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+
+from bench.warnings import at_risk
+from bench.warnings.notifications.measures import Measure
+from bench.warnings.notifications.script import FIRST_DAY, Script, Transcript
+from bench.warnings.people import Census
+from bench.warnings.products import BENZODIAZEPINES, HYDROCODONE, MORPHINE_ER, OXYCODONE, Packages
+from bench.warnings.story import Story
+from tests.helpers.people import PRESCRIBER
+
+_THRESHOLDS = {
+    "alert_daily_mme": 90,
+    "alert_prescribers": 5,
+    "alert_dispensers": 5,
+    "alert_opioid_with_benzodiazepine": True,
+}
+_PATIENTS_PER_COURSE = 5
+_ONE_IN = 3
+"""The year also has a third of the patient benchmark's patients at risk."""
+_LATE_DAYS = (0, 1, 1, 2, 3, 5, 7)
+
+
+def _plan_fill_days(story: Story, months: int, late_days: Sequence[int] = _LATE_DAYS) -> list[int]:
+    """Return the days of monthly fills. None is early, so that no two supplies add up."""
+    days = [FIRST_DAY + story.chance.randint(5, 40)]
+    while len(days) < months:
+        days.append(days[-1] + 30 + story.chance.choice(late_days))
+    return days
+
+
+def _refill_on_time(story: Story) -> None:
+    for day in _plan_fill_days(story, 8, late_days=(0,)):
+        story.fill(OXYCODONE[20], 4, 30, day)
+
+
+def _refill_late(story: Story) -> None:
+    for day in _plan_fill_days(story, 8):
+        story.fill(OXYCODONE[20], 4, 30, day)
+
+
+def _refill_weeks_late(story: Story) -> None:
+    for day in _plan_fill_days(story, 5, late_days=(14, 21, 29, 30)):
+        story.fill(MORPHINE_ER[60], 2, 30, day)
+
+
+def _refill_overlap_late(story: Story) -> None:
+    for day in _plan_fill_days(story, 8):
+        story.fill(HYDROCODONE[5], 3, 30, day)
+        story.fill(BENZODIAZEPINES[2], 2, 30, day + 8, doctor=1, pharmacy=1)
+
+
+def _refill_two_sources_late(story: Story) -> None:
+    for day in _plan_fill_days(story, 8):
+        story.fill(OXYCODONE[10], 4, 30, day)
+        story.fill(MORPHINE_ER[30], 2, 30, day + 8, doctor=1, pharmacy=1)
+
+
+def _change_prescriber(story: Story) -> None:
+    for month, day in enumerate(_plan_fill_days(story, 8)):
+        story.fill(OXYCODONE[20], 4, 30, day, doctor=month // 4)
+
+
+def _raise_dose_by_a_quarter(story: Story) -> None:
+    for month, day in enumerate(_plan_fill_days(story, 8)):
+        story.fill(OXYCODONE[20], 4 if month < 4 else 5, 30, day)
+
+
+def _raise_dose_by_half(story: Story) -> None:
+    for month, day in enumerate(_plan_fill_days(story, 8)):
+        story.fill(OXYCODONE[20], 4 if month < 4 else 6, 30, day)
+
+
+def _pause_for_two_months(story: Story) -> None:
+    for month, day in enumerate(_plan_fill_days(story, 8)):
+        if month not in (3, 4):
+            story.fill(OXYCODONE[20], 4, 30, day)
+
+
+@dataclass(frozen=True)
+class _Course:
+    """A story in which it is known how many alerts are right."""
+
+    name: str
+    """The label in the printed figures."""
+    write: Callable[[Story], None]
+    """Adds the fills to a story."""
+    alerts_due: int = 1
+    """The number of new or changed risks, which is the number of alerts that each prescriber should get."""
+
+
+_COURSES = (
+    _Course("120 MME/day, refilled on time", _refill_on_time),
+    _Course("120 MME/day, refilled up to 7 days late", _refill_late),
+    _Course("120 MME/day, refilled 14 to 30 days late", _refill_weeks_late),
+    _Course("opioid and benzodiazepine, refilled late", _refill_overlap_late),
+    _Course("60 MME/day from each of two prescribers, refilled late", _refill_two_sources_late),
+    _Course("another prescriber takes over", _change_prescriber),
+    _Course("the dose rises by a quarter", _raise_dose_by_a_quarter),
+    _Course("the dose rises by half", _raise_dose_by_half, alerts_due=2),
+    _Course("the risk returns after two months", _pause_for_two_months, alerts_due=2),
+)
+
+
+def write_alert_year(census: Census, packages: Packages) -> tuple[Script, list[Story]]:
+    """Return the script of the year, and its patients. Each prescriber has one patient, so an email is about that patient."""
+    plots = [(course.name, course.write) for course in _COURSES] * _PATIENTS_PER_COURSE
+    for write, patients in (at_risk.OPENLY | at_risk.GAMING | at_risk.SPLIT).items():
+        plots += [(write.__name__.replace("_", " "), write)] * (patients // _ONE_IN)
+    script = Script(settings=_THRESHOLDS)
+    stories = []
+    for number, (kind, write) in enumerate(plots):
+        born_on = date(1940, 1, 1) + timedelta(days=census.chance.randrange(60 * 365))
+        story = Story(2 * number, census.person(born_on), census, packages, kind)
+        write(story)
+        stories.append(story)
+        last_names = {record["prescriber"]["dea"]: record["prescriber"]["last_name"] for _, record in story.sent}
+        for dea, last_name in last_names.items():
+            script.add_account(dea.lower(), PRESCRIBER, last_name=last_name, dea=dea)
+    script.add_fills(stories)
+    script.add_daily_jobs("reviews")
+    return script, stories
+
+
+def measure_alerts(stories: Sequence[Story], transcript: Transcript) -> list[Measure]:
+    repeated = Measure("repeated alerts to one prescriber for one unchanged risk", "0")
+    delivered = Measure("alerts for a new or changed risk that reach the prescriber")
+    alert_counts = _count_alerts(transcript)
+    alerts_due_by_kind = {course.name: course.alerts_due for course in _COURSES}
+    for story in stories:
+        if story.kind not in alerts_due_by_kind:
+            continue
+        alerts_due = alerts_due_by_kind[story.kind]
+        for dea in story.prescribers:
+            alerts = alert_counts[dea]
+            repeated.add(story.kind, max(alerts - alerts_due, 0), alerts)
+            delivered.add(story.kind, min(alerts, alerts_due), alerts_due)
+    return [repeated, delivered]
+
+
+def compare_alerts(stories: Sequence[Story], transcript: Transcript, baseline: Transcript) -> Measure:
+    still_alerted = Measure("prescribers whom the baseline alerts, and who are still alerted", "all")
+    alert_counts = _count_alerts(transcript)
+    baseline_counts = _count_alerts(baseline)
+    for story in stories:
+        for dea in story.prescribers:
+            if baseline_counts[dea]:
+                still_alerted.add(story.kind, alert_counts[dea] > 0)
+    return still_alerted
+
+
+def _count_alerts(transcript: Transcript) -> Counter[str]:
+    """Return the number of alerts that the emails announced, by DEA number."""
+    alert_counts = Counter[str]()
+    for email in transcript.find_emails("review.alert_digest"):
+        dea = email.recipient.partition("@")[0].upper()
+        alert_counts[dea] += email.variables["alert_count"]
+    return alert_counts

@@ -1,0 +1,152 @@
+"""Run a script against one version of the product: ``python -P player.py SCRIPT.json RESULTS.json``.
+
+This file also runs on the code of another version. It therefore uses only names that 0.5.0 has, and imports nothing from
+``bench``. It sees what users do and never learns which of them comply.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import sys
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+import structlog
+
+from handlers.history.sealing import make_key, open_sealed, public_part
+from handlers.outcomes import Done
+from handlers.sweeps import Sweep, sweeps
+from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted, DispensationZeroReported
+from messages.dispenser import DispenserClosed, DispenserRegistered
+from messages.history_report import ListedPerson
+from messages.list import ListRequested
+from messages.message import Message
+from tests.helpers import people
+from tests.helpers.databases import change, rows
+from tests.helpers.histories import OFFICE, Office
+from workers.factory import open_store, use_patient_secret
+from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduling.scheduler import Scheduler
+from workers.settings import load_settings
+
+_MESSAGE_TYPES = {
+    message_type.kind: message_type
+    for message_type in (DispensationRecordsSubmitted, DispensationZeroReported, DispenserClosed, DispenserRegistered)
+}
+_NEW_EMAILS = "SELECT name, destination, facts FROM outbox WHERE channel = 'mail' AND state = 'due' ORDER BY no"
+_MARK_EMAILS_AS_SENT = "UPDATE outbox SET state = 'sent' WHERE channel = 'mail' AND state = 'due'"
+
+
+@dataclass
+class _Player:
+    """Each public method performs the script's action of the same name, and returns what a user would see."""
+
+    office: Office
+    """The database, the settings and the simulated clock."""
+
+    async def open_account(self, account_id: str, role: str, supervisor: str, numbers: dict[str, str]) -> None:
+        await people.open_account(self.office.store, account_id, role, **numbers)
+        if supervisor:
+            await people.link(self.office.store, account_id, supervisor)
+
+    async def send_message(self, kind: str, fields: dict[str, Any], sender: str) -> None:
+        message = _MESSAGE_TYPES[kind].model_validate_json(json.dumps(fields))
+        await self._send_valid(message, sender)
+
+    async def send_file(self, body: str, file_name: str, sender: str, is_valid: bool) -> None:
+        message = DispensationFileSubmitted(body=body.encode(), file_name=file_name)
+        if is_valid:
+            await self._send_valid(message, sender)
+            return
+        outcome = await self.office.send(message, sender=sender)
+        if isinstance(outcome, Done) or outcome.code != "file_failed":
+            raise SystemExit(f"A damaged file of {sender} did not fail: {outcome}")
+
+    async def search(self, user: str, supervisor: str, typed: list[str], recognized: list[str], opens: bool) -> str:
+        """Search for a patient. Return ``not_opened`` if the user left a list that has the patient, or else the outcome."""
+        delegation = {"on_behalf_of": supervisor} if supervisor else {}
+        answer = await self.office.ask(user, *typed, **delegation)
+        if answer.outcome != "choose":
+            return answer.outcome
+        numbers = [person.no for person in answer.persons if _describe(person) == recognized]
+        if not numbers:
+            return "strangers_only"
+        if not opens:
+            return "not_opened"
+        report = await self.office.choose(user, answer, numbers[0])
+        return report.outcome
+
+    async def run_jobs(self, features: list[str]) -> list[dict[str, Any]]:
+        """Bring the projection up to date, run the daily jobs of some features, and return the emails that they wrote."""
+        office = self.office
+        projection = TreatmentsProjection(office.store, office.programme, lambda: office.now, "bench")
+        while await projection.run_once() or not await projection.is_done():
+            pass
+        scheduler = Scheduler(office.store, office.programme, lambda: office.now, "bench")
+        for job in _find_daily_jobs(features):
+            await scheduler.run_sweep(job, office.programme.policy.local_date(office.now))
+        emails = await rows(office.store, _NEW_EMAILS)
+        await change(office.store, _MARK_EMAILS_AS_SENT)
+        return [{"template": name, "recipient": to, "variables": json.loads(facts)} for name, to, facts in emails]
+
+    async def read_list(self, request: dict[str, str]) -> list[dict[str, Any]]:
+        """Return the rows of all pages of an administrator's list."""
+        key = make_key()
+        fields = request | {"administrator": self.office.programme.administrators[0], "answer_key": public_part(key)}
+        items = []
+        while True:
+            outcome = await self._send_valid(ListRequested.model_validate(fields), "portal")
+            page = json.loads(open_sealed(outcome.result["sealed"], key))
+            items += page.get("items", [])
+            if not page.get("next"):
+                return items
+            fields["after"] = page["next"]
+
+    async def _send_valid(self, message: Message, sender: str) -> Done:
+        outcome = await self.office.send(message, sender=sender)
+        if not isinstance(outcome, Done):
+            raise SystemExit(f"{message.kind} of {sender} was rejected at {self.office.now}: {outcome}")
+        return outcome
+
+
+def _describe(person: ListedPerson) -> list[str]:
+    return [person.first_name.upper(), person.last_name.upper(), str(person.date_of_birth), person.town.upper()]
+
+
+def _find_daily_jobs(features: list[str]) -> list[Sweep]:
+    """Return the daily jobs in the folders ``handlers/FEATURE``, in the order in which the scheduler runs them."""
+    packages = tuple(f"handlers.{feature}." for feature in features)
+    daily_jobs = [job for job in sweeps().values() if isinstance(job, Sweep)]
+    wanted_jobs = [job for job in daily_jobs if job.notices.__module__.startswith(packages)]
+    return sorted(wanted_jobs, key=lambda job: job.at)
+
+
+async def _play(script: dict[str, Any]) -> list[Any]:
+    """Return the result of each step."""
+    policy = type(OFFICE.policy)(**script["settings"])
+    programme = replace(OFFICE, policy=policy, submitters=script["sender_addresses"])
+    results = []
+    async with open_store(load_settings(store=os.environ["PMP_STORE"])) as store:
+        await change(store, "PRAGMA synchronous=OFF")
+        await use_patient_secret(store)
+        player = _Player(Office(store, programme))
+        for step in script["steps"]:
+            player.office.now = datetime.fromisoformat(step["at"])
+            perform = getattr(player, step["action"])
+            results.append(await perform(**step["arguments"]))
+    return results
+
+
+def main() -> None:
+    script_path, results_path = map(Path, sys.argv[1:])
+    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger("warning"))
+    results = asyncio.run(_play(json.loads(script_path.read_text())))
+    results_path.write_text(json.dumps(results))
+
+
+if __name__ == "__main__":
+    main()

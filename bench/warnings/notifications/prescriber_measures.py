@@ -1,0 +1,151 @@
+"""Compare the missed reviews and the review reminders with what the prescribers really did."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from bench.warnings.notifications.measures import Measure
+from bench.warnings.notifications.prescribers import (
+    IGNORES_REMINDERS,
+    MISSED_REVIEW_WINDOW_DAYS,
+    REVIEW_INTERVAL_DAYS,
+    Practice,
+    Searches,
+    Treatment,
+)
+from bench.warnings.notifications.script import YEAR, Email, Transcript
+
+_SEARCHES_UNDER_REPORTED_NAME = (Searches.ALWAYS, Searches.THROUGH_DELEGATE)
+_NOTICE_DAYS = 14
+"""A review is announced during the two weeks before it is due."""
+
+
+@dataclass(frozen=True)
+class _Month:
+    """One practice in one reading of the administrators' list of prescriptions without a review."""
+
+    reviewed: int
+    """The prescriptions that really had a review in time."""
+    unreviewed: int
+    """The prescriptions that really had none."""
+    listed: int
+    """The prescriptions that the list counts as unreviewed."""
+
+
+def measure_missed_reviews(practices: Sequence[Practice], transcript: Transcript) -> list[Measure]:
+    exact = Measure("prescriptions counted as unreviewed despite a search under the reported name", "0")
+    realistic = Measure("the same, with realistic spelling differences")
+    named = Measure("practices that always search, and are listed to administrators")
+    overlooked = Measure("prescriptions with no search that are counted as reviewed", "0")
+    for practice in practices:
+        behavior = practice.behavior
+        months = list(_compare_months(practice, transcript))
+        reviewed = sum(month.reviewed for month in months)
+        unreviewed = sum(month.unreviewed for month in months)
+        excess = sum(max(month.listed - month.unreviewed, 0) for month in months)
+        shortfall = sum(max(month.unreviewed - month.listed, 0) for month in months)
+        if unreviewed:
+            overlooked.add(behavior.name, shortfall, unreviewed)
+        if behavior.searches is Searches.UNDER_ANOTHER_SPELLING:
+            realistic.add(behavior.name, excess, reviewed)
+        elif reviewed or excess:
+            exact.add(behavior.name, excess, reviewed)
+            realistic.add("chart and pharmacy agree", excess, reviewed)
+        if behavior.searches in (*_SEARCHES_UNDER_REPORTED_NAME, Searches.UNDER_ANOTHER_SPELLING):
+            named.add(behavior.name, excess > 0)
+    return [exact, realistic, named, overlooked]
+
+
+def _compare_months(practice: Practice, transcript: Transcript) -> Iterator[_Month]:
+    for list_day, sections in transcript.find_lists().items():
+        reviewed = unreviewed = 0
+        for treatment in practice.treatments:
+            review_days = _find_review_days(treatment, transcript)
+            for prescription in treatment.prescriptions:
+                is_reported = prescription.filled_day < list_day
+                if not is_reported or prescription.written_day <= list_day - MISSED_REVIEW_WINDOW_DAYS:
+                    continue
+                if prescription.written_day in review_days or prescription.written_day - 1 in review_days:
+                    reviewed += 1
+                else:
+                    unreviewed += 1
+        yield _Month(reviewed, unreviewed, _count_listed(practice, sections))
+
+
+def _find_review_days(treatment: Treatment, transcript: Transcript) -> list[int]:
+    """Return the days of the searches, except those in which the user saw the patient listed and opened no report."""
+    return [search.day for search in treatment.searches if transcript.results[search] != "not_opened"]
+
+
+def _count_listed(practice: Practice, sections: Sequence[Mapping[str, Any]]) -> int:
+    """Add up the rows that name an account of the practice, or a number that its records have."""
+    account_ids = {prescriber.account_id for prescriber in practice.prescribers}
+    numbers = {prescriber.reported_as["dea"] for prescriber in practice.prescribers}
+    numbers |= {prescriber.reported_as["npi"] for prescriber in practice.prescribers}
+    listed = 0
+    for section in sections:
+        if section["left_out"]:
+            raise SystemExit("The list of prescriptions without a review is too long to be shown completely.")
+        for row in section["rows"]:
+            if row.get("reference") in account_ids or any(number in row["text"] for number in numbers):
+                listed += int(re.search(r"(\d+) prescription", row["text"])[1])
+    return listed
+
+
+def measure_reminders(practices: Sequence[Practice], transcript: Transcript) -> list[Measure]:
+    volume = Measure("emails to a prescriber who ignores 50 long-term patients, of the days in the year", "at most 100")
+    announced = Measure("due reviews announced on the due date, and in each week of the 14 days before", "all")
+    needless = Measure("prescribers who always search under the reported name, and get a reminder")
+    emails_by_recipient = transcript.group_emails_by_recipient("review.due_digest")
+    for practice in practices:
+        behavior = practice.behavior
+        due_days_by_account = defaultdict(list)
+        for treatment in practice.treatments:
+            due_days_by_account[treatment.prescriber.account_id] += _find_due_days(treatment, transcript)
+        for prescriber in practice.prescribers:
+            emails = emails_by_recipient[prescriber.email]
+            due_days = due_days_by_account[prescriber.account_id]
+            for due_day in due_days:
+                announced.add(behavior.name, _is_announced(due_day, due_days, emails))
+            if behavior is IGNORES_REMINDERS:
+                volume.add(behavior.name, len(emails), len(YEAR))
+            if behavior.searches in _SEARCHES_UNDER_REPORTED_NAME:
+                needless.add(behavior.name, bool(emails))
+    return [volume, announced, needless]
+
+
+def _find_due_days(treatment: Treatment, transcript: Transcript) -> list[int]:
+    """Return the days on which a review fell due while the patient was still being treated."""
+    last_prescription = treatment.prescriptions[-1]
+    last_supply_day = last_prescription.filled_day + last_prescription.days_supply - 1
+    review_days = sorted(_find_review_days(treatment, transcript))
+    first_prescription = treatment.prescriptions[0]
+    has_initial_review = any(day <= first_prescription.filled_day for day in review_days)
+    starts = review_days if has_initial_review else [first_prescription.filled_day, *review_days]
+    due_days = []
+    for start in starts:
+        due_day = start + REVIEW_INTERVAL_DAYS
+        is_reviewed_earlier = any(start < day < due_day for day in review_days)
+        if not is_reviewed_earlier and due_day <= last_supply_day and due_day in YEAR:
+            due_days.append(due_day)
+    return due_days
+
+
+def _is_announced(due_day: int, all_due_days: Sequence[int], emails: Sequence[Email]) -> bool:
+    """Return whether emails came on the due date and in each of the two weeks before it, and all of them counted the review.
+
+    An email names no patient. It counts the review if its number is at least that of the reviews that are really due soon.
+    """
+    relevant_emails = [email for email in emails if due_day - _NOTICE_DAYS <= email.day <= due_day]
+    for email in relevant_emails:
+        due_soon = sum(email.day <= day <= email.day + _NOTICE_DAYS for day in all_due_days)
+        if email.variables["due_count"] < due_soon:
+            return False
+    days_ahead = {due_day - email.day for email in relevant_emails}
+    has_first_week = any(days > 7 for days in days_ahead)
+    has_second_week = any(1 <= days <= 7 for days in days_ahead)
+    return has_first_week and has_second_week and 0 in days_ahead
