@@ -9,6 +9,9 @@ from bench.warnings.notifications.measures import Measure
 from bench.warnings.notifications.pharmacies import Pharmacy, Truth
 from bench.warnings.notifications.script import Transcript
 
+_FOLLOW_UP_PAGES = ("admin_pharmacy", "admin_file")
+"""The sections of the administrators' daily email that follow up on reporting link to these pages."""
+
 
 def measure_pharmacies(pharmacies: Sequence[Pharmacy], transcript: Transcript) -> list[Measure]:
     wrongly_overdue = Measure("compliant pharmacies that are ever listed as overdue", "0")
@@ -48,7 +51,8 @@ def _find_escalation_days(pharmacy: Pharmacy, transcript: Transcript) -> set[int
     """Return the days on which the administrators' daily email names the pharmacy or its gateway."""
     days = set()
     for email in transcript.find_emails("administrators.digest"):
-        text = json.dumps(email.variables["sections"])
+        sections = [section for section in email.variables["sections"] if section["page"] in _FOLLOW_UP_PAGES]
+        text = json.dumps(sections)
         if pharmacy.dea in text or pharmacy.sender in text:
             days.add(email.day)
     return days

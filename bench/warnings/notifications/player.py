@@ -58,13 +58,11 @@ class _Player:
         await self._send_valid(message, sender)
 
     async def send_file(self, body: str, file_name: str, sender: str, is_valid: bool) -> None:
-        message = DispensationFileSubmitted(body=body.encode(), file_name=file_name)
-        if is_valid:
-            await self._send_valid(message, sender)
-            return
-        outcome = await self.office.send(message, sender=sender)
-        if isinstance(outcome, Done) or outcome.code != "file_failed":
-            raise SystemExit(f"A damaged file of {sender} did not fail: {outcome}")
+        message = DispensationFileSubmitted(body=body.encode())
+        outcome = await self.office.send(message, sender=sender, file_name=file_name)
+        is_as_expected = isinstance(outcome, Done) if is_valid else outcome.code == "file_failed"
+        if not is_as_expected:
+            raise SystemExit(f"A file of {sender} had an unexpected result at {self.office.now}: {outcome}")
 
     async def search(self, user: str, supervisor: str, typed: list[str], recognized: list[str], opens: bool) -> str:
         """Search for a patient. Return ``not_opened`` if the user left a list that has the patient, or else the outcome."""
