@@ -148,15 +148,27 @@ class DispenserSenderContactSet(_OfRegister):
     contact_email: OrBlank[Email] = None
 
 
+Problem = Literal["records", "failed_file", "missing_days"]
+"""What an open error is about: rejected records, a file that failed completely, or overdue days that were skipped."""
+
+
 class ErrorsOfFile(Part):
-    """The open errors of one pharmacy in one file, as the list ``uncorrected_files`` names them."""
+    """The open errors of one pharmacy in one file, as the list ``uncorrected_files`` names them.
+
+    Without ``problem``, all of them are meant.
+    """
 
     file: Annotated[int, Field(ge=1, lt=1 << 62)]
     number: Annotated[str, StringConstraints(max_length=60, pattern=r"^[\x20-\x7e]*$")]
+    problem: Problem | None = None
 
 
 class DispenserErrorsClosed(_OfRegister):
-    """Records in error need no correction any more (rule 47). They stay out of all histories."""
+    """Records in error need no correction any more (rule 47). They stay out of all histories.
+
+    This also ends the reminders of a failed file or of missing days, but patient reports keep naming those days. With
+    ``nothing_dispensed``, the message instead records a zero report for the missing days, even if their reminders have ended.
+    """
 
     about = ""
     refusals = codes(no_open_errors=("These errors are corrected or closed.", "There is nothing to do."))
@@ -167,6 +179,7 @@ class DispenserErrorsClosed(_OfRegister):
 
     errors: Annotated[tuple[ErrorsOfFile, ...], Items(50, least=1)]
     reason: Prose
+    nothing_dispensed: bool | None = None
 
 
 class DispenserExemptionDeclared(AboutDispenser):

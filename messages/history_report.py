@@ -170,7 +170,10 @@ class Prescriber(Shown):
 
 
 class Pharmacy(Shown):
-    """Who dispensed. ``reported_to`` is the last day for which all fills are here."""
+    """Who dispensed. ``reported_to`` is the last day for which all fills are here.
+
+    If the pharmacy skipped the days after it, ``resumed_to`` is the last day that it has reported since.
+    """
 
     no: int
     name: str
@@ -180,6 +183,7 @@ class Pharmacy(Shown):
     npi: str | None = None
     reported_to: Day | None = None
     ncpdp: str | None = None
+    resumed_to: Day | None = None
 
 
 class Summary(Shown):
@@ -236,7 +240,7 @@ class Caution(Shown):
     """Say what the report does not know. ``text`` is for the reader, and ``fills`` are those that it concerns.
 
     ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``, ``animal``,
-    ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted`` or ``past_period``. More may come.
+    ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted``, ``missing_days`` or ``past_period``. More may come.
     """
 
     code: str

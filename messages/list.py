@@ -338,7 +338,7 @@ class OpenError(Shown):
     """A record that is not stored yet (rule 47).
 
     The first five fields find its correction. They are empty if they were themselves wrong. Then any value fits.
-    Each of ``faults`` is a ReportedFault.
+    Each of ``faults`` is a ReportedFault. If ``problem`` is ``failed_file``, the item stands for a whole file.
     """
 
     dispenser: str
@@ -351,15 +351,17 @@ class OpenError(Shown):
     reported_on: Day
     checks: tuple[str, ...]
     faults: tuple[dict[str, JsonValue], ...]
+    problem: str = "records"
 
 
 class MissingDays(Shown):
-    """A pharmacy without a report from ``missing_from`` on (rule 42)."""
+    """A pharmacy without a report from ``missing_from`` on (rule 42). It has ``missing_to`` if it reported later days."""
 
     dispenser: str
     name: str
     missing_from: Day
     due_on: Day
+    missing_to: Day | None = None
 
 
 Item = (

@@ -14,6 +14,7 @@ from store.contract import Transaction
 from store.dispensing import dispensers
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period, Report
 from store.dispensing.dispensers import Kind as DispenserKind
+from store.operations import unprocessed
 
 KIND_OF_TYPE: Mapping[str, DispenserKind] = MappingProxyType({"07": "veterinarian"})
 """PHA14 of ASAP 5.0, for dispensers that are not registered. All others have the deadline of a pharmacy."""
@@ -106,11 +107,18 @@ class Overdue:
 
 async def overdue(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
     """Yield all overdue dispensers, page by page."""
+    processed_before = await find_unprocessed_day(tx, today, policy)
     for kind in get_args(DispenserKind):
         cover = overdue_cover(kind, today, policy)
         async for page in dispensers.overdue(tx, kind, covered_to=cover):
-            found = (overdue_of(one, today, policy) for one in page)
+            found = (overdue_of(one, today, policy, processed_before=processed_before) for one in page)
             yield [one for one in found if one is not None]
+
+
+async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> date:
+    """Return the first day whose submissions may still wait in the backlog or in the broker. Normally it is today."""
+    waits_since, _ = await unprocessed.waiting(tx)
+    return today if waits_since is None else min(today, policy.local_date(waits_since))
 
 
 def next_report(dispenser: OverdueDispenser, today: date, policy: Policy) -> tuple[date, date] | None:
@@ -129,10 +137,15 @@ def next_report(dispenser: OverdueDispenser, today: date, policy: Policy) -> tup
     return covered_to + timedelta(days=1), cover_due_on(dispenser.kind, covered_to, policy)
 
 
-def overdue_of(one: OverdueDispenser, today: date, policy: Policy) -> Overdue | None:
-    """Return what a dispenser should have reported by now, or None."""
+def overdue_of(
+    one: OverdueDispenser, today: date, policy: Policy, *, processed_before: date | None = None
+) -> Overdue | None:
+    """Return what a dispenser should have reported by now, or None.
+
+    A deadline on or after ``processed_before`` does not count as missed, because the submission may be waiting here.
+    """
     owed = next_report(one, today, policy)
-    if owed is None or owed[1] >= today:
+    if owed is None or owed[1] >= (processed_before or today):
         return None
     missing_from, due = owed
     days = business_days_overdue(due, today, policy, one.exemptions)

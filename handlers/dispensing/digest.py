@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from datetime import timedelta
+from datetime import date, timedelta
 from functools import partial
 
 from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
 from handlers.dispensing.deadlines import Overdue, listed_to_administrators
+from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.drugs.unknown_drugs import unknown_drugs
-from handlers.program.dates import counted, day_text
-from store.dispensing import dispensers, submissions
+from handlers.program.dates import counted, day_text, describe_periods
+from store.dispensing import dispensers, reporting_gaps, submissions
 from store.dispensing.submissions import KeptOut, UncorrectedSubmission
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
@@ -47,13 +48,27 @@ async def dispensers_overdue(context: DigestContext) -> Rows:
     23, "Files with uncorrected records", "Our daily reminders did not help. Please call.", page="admin_file"
 )
 async def errors_uncorrected(context: DigestContext) -> Rows:
-    """Return submissions whose records in error were reminded of in vain (rule 47)."""
-    last = context.today - timedelta(days=context.policy.error_reminder_days + 1)
-    first = last - timedelta(days=_LISTED_DAYS)
-    if begins_on := context.policy.begins_on:  # Nobody was reminded of earlier files.
-        first = max(first, begins_on - timedelta(days=context.policy.error_reminder_days))
-    pages = submissions.uncorrected(context.tx, reported_from=first, reported_to=last)
-    return await rows_of(_uncorrected_entries(context, pages), lambda entry: entry)
+    """Return the open errors that remain after all their reminders (rule 47).
+
+    Failed files and missing days come first, and stay listed until they are resolved.
+    """
+    reminder_days = timedelta(days=context.policy.error_reminder_days)
+    last_day = context.today - reminder_days - timedelta(days=1)
+    begins_on = context.policy.begins_on
+    first_day = begins_on - reminder_days if begins_on else date.min  # Nobody was reminded of earlier files.
+    return await rows_of(_list_open_errors(context, first_day, last_day), lambda entry: entry)
+
+
+async def _list_open_errors(context: DigestContext, first_day: date, last_day: date) -> AsyncIterator[Sequence[Entry]]:
+    unreported = await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=last_day)
+    unreported = merge_failed_files(unreported)
+    names = await _names(context, {error.dispenser for error in unreported})
+    yield [await _write_unreported(context, error, names.get(error.dispenser)) for error in unreported]
+
+    first_day = max(first_day, last_day - timedelta(days=_LISTED_DAYS))
+    pages = submissions.uncorrected(context.tx, reported_from=first_day, reported_to=last_day)
+    async for entries in _uncorrected_entries(context, pages):
+        yield entries
 
 
 async def _uncorrected_entries(
@@ -126,6 +141,18 @@ def _uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str 
         return Entry(f"{counted(file.errors, 'record')} to correct since {since}", str(file.seq), name=name or unnamed)
     text = f"{file.dispenser or 'several pharmacies'}, sent by {{by}}, file {called}: {file.errors} to correct since {since}"
     return Entry(text, by=file.sender)
+
+
+async def _write_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> Entry:
+    if error.problem == "missing_days":
+        gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
+        problem = f"nothing reported for {describe_periods(gap.period for gap in gaps)}"
+    else:
+        problem = f"{name_file(error)} failed on {day_text(error.reported_on)} and was not replaced"
+    if context.includes_today:
+        return Entry(problem, str(error.seq), name=name or f"A file from {error.sender}")
+    pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or several pharmacies"
+    return Entry(f"{pharmacy}, sent by {{by}}: {problem}", by=error.sender)
 
 
 def _told_nobody(context: DigestContext, sender: str, files: int) -> Entry:

@@ -11,6 +11,7 @@ from itertools import groupby
 from types import MappingProxyType
 from typing import NamedTuple
 
+from handlers.dispensing.salvage import SalvagedFile, salvage_file
 from handlers.patients.by_sound import patients_by_sound
 from handlers.program.policy import Policy
 from messages.asap.faults import Fault
@@ -73,6 +74,8 @@ class ReadSubmission:
     patients: Packed = ()
     made_at: datetime | None = None
     """The time that it names, even if that is later than its receipt."""
+    salvaged: SalvagedFile | None = None
+    """What could be read from it, if it failed."""
 
 
 _SUBMITTER: Mapping[str, Setting] = MappingProxyType({"accept": "off", "warn": "warning", "refuse": "error"})
@@ -117,6 +120,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
                 faults = (*record.faults, *reading.pharmacies[record.pharmacy].faults)
                 errors.append(open_error(record, faults))
     report = reading.report()
+    is_test = reading.header is not None and reading.header.is_test
     return ReadSubmission(
         report=report,
         control_number=reading.header.control_number if reading.header else "",
@@ -129,6 +133,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
         errors=tuple(errors),
         patients=patients_in(good.runs),
         made_at=made_at,
+        salvaged=salvage_file(body, rules, is_test=is_test) if reading.failed else None,
     )
 
 

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import date
 from functools import cache
 from itertools import groupby
 
 from pydantic import JsonValue
 
 from handlers.context import HandlerContext
-from handlers.dispensing.deadlines import report_of
+from handlers.dispensing.coverage import ReportedDays
 from handlers.dispensing.differing import differing
+from handlers.dispensing.failed_files import Arrival, close_replaced_files
+from handlers.dispensing.gaps import DispenserSubmission, record_coverage
 from handlers.dispensing.json_records import (
     RecordChecks,
     dispensed_on,
@@ -40,9 +43,9 @@ from messages.errors import FieldFault
 from messages.files.text import text_of
 from messages.record_layout import with_json_names
 from store.contract import as_text
-from store.dispensing import dispensations, dispensers, other_numbers, registrants, submissions
+from store.dispensing import dispensations, other_numbers, registrants, submissions
 from store.dispensing.dispensations import Content, Counts, with_marks
-from store.dispensing.dispensers import Report
+from store.dispensing.dispensers import Dispenser, Report
 from store.dispensing.registrants import Registrant
 from store.messaging import receipts
 
@@ -86,7 +89,14 @@ class CheckedRecord:
     content: Content
     warnings: Sequence[Fault]
     rules: CheckRules
-    report: Report | None
+    report: Report | None = None
+    """Unused. It keeps the released constructor working."""
+    dispenser: Dispenser | None = None
+    """The registered dispenser, if the program keeps a register."""
+    made_on: date | None = None
+    """The day on which the message was sent."""
+    dispensed_on: str = ""
+    """The day sold, else filled."""
 
     @property
     def registrant(self) -> tuple[Registrant, str, int]:
@@ -139,7 +149,6 @@ class _Batch:
 
     def checked(self, context: RecordContext, record: DispensationRecordSubmitted) -> CheckedRecord | Outcome:
         """Run all checks on the plain form of a message's record. Return it, or its refusal."""
-        today = self._rules.today
         dispenser = record.dispenser
         declared_type = "" if dispenser.details is None else dispenser.details.type or ""
         source = self._register_checks.source(numbers_of(dispenser), declared_type, context.envelope.sender)
@@ -162,24 +171,58 @@ class _Batch:
             return _refused(errors)
         if faults or marks:
             content = with_marks(content, marks, " ".join(fault.check for fault in faults))
-        report = None
-        if source.known is not None:
-            made_on = context.policy.local_date(created_at)
-            report = report_of(source.known, made_on=made_on, last_on=day, today=today)
-        return CheckedRecord(context, content, faults, self._rules, report)
+        made_on = context.policy.local_date(created_at)
+        return CheckedRecord(
+            context, content, faults, self._rules, dispenser=source.known, made_on=made_on, dispensed_on=day
+        )
 
     async def store_reports(self, good: Sequence[CheckedRecord]) -> None:
         """Update the deadlines and the open errors (rules 42, 47)."""
         if not good:
             return
         first = good[0].context
-        await dispensers.record_reports(first.tx, [record.report for record in good if record.report is not None])
+        await record_coverage(_list_reported_days(good))
         latest = {record.content.dispenser: record for record in good}
         await registrants.update(first.tx, [record.registrant for record in latest.values()])
-        named = {record.content.dispenser for record in good}
-        if await submissions.has_open_errors(first.tx, named, {record.context.envelope.sender for record in good}):
-            corrected = [(one.context.envelope.sender, *submissions.correction_key(one.content)) for one in good]
-            await submissions.close_corrected(first.tx, corrected, now=first.now, seq=first.seq)
+        await _close_corrected_errors(good)
+
+
+def _list_reported_days(records: Sequence[CheckedRecord]) -> list[DispenserSubmission]:
+    """Return what the records say about their dispensers' days. Of records that say the same, the first one counts."""
+    distinct: dict[tuple[object, ...], DispenserSubmission] = {}
+    for record in records:
+        if record.dispenser is None or record.made_on is None:
+            continue
+        is_new = record.context.message.status == "new"
+        key = (record.dispenser.dispenser, record.made_on, record.dispensed_on, is_new)
+        if key not in distinct:
+            days = [date.fromisoformat(record.dispensed_on)] if is_new else []
+            reported = ReportedDays(record.made_on, dispensed_on=frozenset(days), is_routine=is_new)
+            distinct[key] = DispenserSubmission(record.context, record.dispenser, reported)
+    return list(distinct.values())
+
+
+async def _close_corrected_errors(records: Sequence[CheckedRecord]) -> None:
+    """Close the open errors that these records correct, including those of failed files."""
+    context = records[0].context
+    dispensers_by_number = {record.content.dispenser: record.dispenser for record in records}
+    all_numbers = {
+        number: dispenser.numbers if dispenser else (number,) for number, dispenser in dispensers_by_number.items()
+    }
+    senders = {record.context.envelope.sender for record in records}
+    numbers = set(all_numbers).union(*all_numbers.values())
+    problems = await submissions.load_open_problems(context.tx, numbers, senders)
+    if "records" in problems:
+        keys = [(record.context.envelope.sender, *submissions.correction_key(record.content)) for record in records]
+        await submissions.close_corrected(context.tx, keys, now=context.now, seq=context.seq)
+    if "failed_file" in problems:
+        arrivals: dict[tuple[str, str], Arrival] = {}
+        for record in records:
+            sender = record.context.envelope.sender
+            number = record.content.dispenser
+            arrival = arrivals.setdefault((sender, number), Arrival(sender, all_numbers[number]))
+            arrival.records.add((record.content.prescription_number, record.content.filled_on))
+        await close_replaced_files(context, list(arrivals.values()))
 
 
 def _faults(rules: CheckRules, findings: Sequence[Finding], record: DispensationRecordSubmitted) -> Sequence[Fault]:

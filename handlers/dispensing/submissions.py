@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import date
 from functools import partial
 from typing import Any
 
@@ -13,8 +12,8 @@ from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.apply_checks import CheckedSubmission
-from handlers.dispensing.deadlines import covered_with, owed_after, report_of
 from handlers.dispensing.differing import differing
+from handlers.dispensing.follow_up import update_deadlines, update_open_errors
 from handlers.dispensing.json_records import read_list
 from handlers.dispensing.parsing import ReadSubmission, read_file
 from handlers.dispensing.register_checks import (
@@ -30,16 +29,16 @@ from handlers.dispensing.register_checks import (
 )
 from handlers.dispensing.repeats import Settled, as_of_first_attempt
 from handlers.dispensing.reports import done_or_refused, mail_reports, result_of
+from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
 from messages.asap.faults import Finding, Ledger
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
-from store.contract import as_moment
-from store.dispensing import dispensations, dispensers, other_numbers, registrants, submissions, unread_persons
+from store.dispensing import dispensations, other_numbers, registrants, submissions, unread_persons
 from store.dispensing.dispensations import Counts
-from store.dispensing.dispensers import Dispenser, Report
+from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.order import Order, Said
 from store.dispensing.registrants import registrant_of
 from store.dispensing.submissions import EarlierSubmission
@@ -98,7 +97,7 @@ async def store_submission(
         counts = [count]
     result = result_of(after.report, counts)
     await _store_zero_reports(context, read, sources, after)
-    await dispensers.record_reports(tx, await _reports(context, read, sources, after))
+    await update_deadlines(context, read, sources, after)
     reachable = [one for one in read.pharmacies if one.fields and one.is_valid and one.index not in after.barred]
     await registrants.update(tx, [(registrant_of(one.fields), read.created_at, context.seq) for one in reachable])
     await submissions.insert(
@@ -124,7 +123,7 @@ async def store_submission(
         if source.known is not None and (contact or not (source.is_foreign and one.index in after.barred))
     }
     await submissions.name_pharmacies(tx, named, is_alone=len(sources) == 1, seq=context.seq)
-    await _update_errors(context, after)
+    await update_open_errors(context, read, sources, after, contact=contact, earlier=before)
     if form == "records":
         await _apply_earlier_void(context, read, contact)
     await mail_reports(context, read, after, counts, sources=sources, file_name=file_name, contact=contact)
@@ -137,7 +136,25 @@ def _under_used_number(read: ReadSubmission) -> ReadSubmission:
     ledger = Ledger(read.rules)
     ledger.note(Finding("F11", "TH02"), 1)
     report = FileReport(read.report.version, read.report.transaction, "failed", (), ledger.listed, ledger.total)
-    return replace(read, report=report, pharmacies=(), zero_reports=(), runs=(), errors=(), patients=())
+    return replace(
+        read, report=report, pharmacies=(), zero_reports=(), runs=(), errors=(), patients=(), salvaged=_salvage(read)
+    )
+
+
+def _salvage(read: ReadSubmission) -> SalvagedFile:
+    """Return the pharmacies and records of a readable submission that fails for its transaction number."""
+    records: list[list[AwaitedRecord]] = [[] for _ in read.pharmacies]
+    for run in read.runs:
+        records[run.pharmacy] += [
+            AwaitedRecord(content.prescription_number, content.filled_on) for content in run.contents
+        ]
+    for zero in read.zero_reports:
+        records[zero.pharmacy].append(AwaitedRecord("", zero.ends_on))
+    pharmacies = [
+        SalvagedPharmacy((pharmacy.dea, pharmacy.npi, pharmacy.ncpdp), records[pharmacy.index])
+        for pharmacy in read.pharmacies
+    ]
+    return SalvagedFile(read.content_digest, pharmacies)
 
 
 def _products(read: ReadSubmission) -> set[str]:
@@ -249,62 +266,6 @@ async def _store_zero_reports(
                 received_at=context.received_at,
                 seq=context.seq,
             )
-
-
-async def _reports(
-    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], after: CheckedSubmission
-) -> list[Report]:
-    """Return up to which day each pharmacy has reported now (rule 42).
-
-    A submission covers all days before it was made, and the last day dispensed in it. Records with errors do not change that.
-    A failed file covers nothing, and a zero report covers its period. For a veterinarian, the day of the report counts (rule 41).
-    """
-    made_on = context.policy.local_date(as_moment(read.created_at))
-    reporters = _reporters(read, sources)
-    covered: dict[int, str] = {}
-    if read.report.form == "records":
-        covered = {place: "" for place, block in enumerate(after.report.pharmacies) if block.total}
-        for run in read.runs:
-            last = max({detail.dispensed_on for detail in run.details})
-            covered[run.pharmacy] = max(covered[run.pharmacy], last)
-    reports = [
-        report_of(known, made_on=made_on, last_on=last_on, today=context.received_on)
-        for place, last_on in covered.items()
-        if (known := reporters.get(place)) is not None
-    ]
-    idle = {known.dispenser: known for zero in read.zero_reports if (known := reporters.get(zero.pharmacy)) is not None}
-    periods = await dispensers.zero_periods(context.tx, idle) if idle else {}
-    for name, known in idle.items():
-        covers = made_on
-        if known.kind != "veterinarian":
-            covered_to = owed_after(date.fromisoformat(known.covered_to), context.today, context.policy)
-            covers = covered_with(known.kind, covered_to, periods.get(name, ()), context.policy)
-        reports.append(Report(name, covers.isoformat(), context.received_on.isoformat()))
-    return reports
-
-
-def _reporters(read: ReadSubmission, sources: Sequence[Source]) -> dict[int, Dispenser]:
-    """Return the registered dispensers by their place in the submission, without those of other senders (rule 61).
-
-    Such a one is not barred where its numbers are at fault: all its records are in error anyway.
-    """
-    return {
-        place: source.known
-        for place, source in enumerate(sources)
-        if source.known is not None and (source.finding is None or read.rules.severity(source.finding.check) != "error")
-    }
-
-
-async def _update_errors(context: AnyContext, after: CheckedSubmission) -> None:
-    """Close the errors that this submission corrects, and keep its own (rule 47)."""
-    sender = context.envelope.sender
-    numbers = {run.contents[0].dispenser for run in after.runs if run.contents}
-    if numbers and await submissions.has_open_errors(context.tx, numbers, [sender]):
-        good = [(sender, *submissions.correction_key(content)) for run in after.runs for content in run.contents]
-        await submissions.close_corrected(context.tx, good, now=context.now, seq=context.seq)
-    await submissions.store_errors(
-        context.tx, after.errors, sender=sender, reported_on=context.today, now=context.now, seq=context.seq
-    )
 
 
 def prepare_file_submitted(message: DispensationFileSubmitted, context: PrepareContext) -> ReadSubmission:

@@ -1,57 +1,89 @@
-"""Send reminders of records with errors and of missing reports (rules 42, 47)."""
+"""Send reminders of open errors and of overdue submissions (rules 42, 47)."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Sequence
 from datetime import timedelta
 
 from pydantic import JsonValue
 
 from handlers.context import Context, Programme
 from handlers.dispensing.deadlines import Overdue, overdue
+from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.dispensing.parsing import check_rules
 from handlers.dispensing.reports import label
-from handlers.program.dates import is_business_day
+from handlers.program.dates import describe_periods, is_business_day
 from handlers.sweeps import daily
 from messages.message import normalise_address
-from store.dispensing import dispensers, publishers, submissions
+from store.dispensing import dispensers, publishers, reporting_gaps, submissions
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.submissions import UncorrectedSubmission
 
 _FAULT_FACTS = ("check", "prescription", "fill_date", "field", "message", "for_vendor")
+_ROWS_MAX = 5000
+"""A notification cannot have more rows (notifier/facts.py)."""
 
 
 @daily("07:00", waits_for_reports=True)
 async def error_reminders(context: Context) -> AsyncIterator[None]:
-    """Remind senders for a week of records with errors. Each address gets one e-mail a day (rule 47)."""
-    tx, today, programme, policy = context.tx, context.today, context.programme, context.policy
-    first, yesterday = today - timedelta(days=policy.error_reminder_days), today - timedelta(days=1)
-    foreign_may_send = check_rules(policy, today).severity("R21.submitter") != "error"
-    pages = submissions.uncorrected(tx, reported_from=first, reported_to=yesterday, also_foreign=foreign_may_send)
-    by_address: dict[str, list[UncorrectedSubmission]] = {}
-    spelled: dict[str, str] = {}
-    async for page in pages:
-        known = await dispensers.by_number(tx, {one.dispenser for one in page}) or {}
-        added = await publishers.active_among(tx, programme.publishers.may_be_added(one.sender for one in page))
-        for one in page:
-            if one.sender in added or _may_send(programme, one.sender):
-                for address in await _reminded(context, one, known.get(one.dispenser)):
-                    by_address.setdefault(spelled.setdefault(normalise_address(address), address), []).append(one)
-    for address, files in by_address.items():
-        faults = await submissions.open_faults(tx, [one.seq for one in files], most=policy.faults_listed_max)
-        _remind(context, address, files, faults)
+    """Send reminders of open errors for a week. Each address gets one email a day (rule 47)."""
+    errors_by_address: dict[str, list[UncorrectedSubmission]] = {}
+    spellings: dict[str, str] = {}
+    async for page in _load_due_errors(context):
+        register = await dispensers.by_number(context.tx, {error.dispenser for error in page}) or {}
+        possibly_added = context.programme.publishers.may_be_added(error.sender for error in page)
+        added_senders = await publishers.active_among(context.tx, possibly_added)
+        for error in page:
+            may_send = error.sender in added_senders or _may_send(context.programme, error.sender)
+            addresses = await _find_recipients(context, error, register.get(error.dispenser), may_send=may_send)
+            distinct = {normalise_address(address): address for address in addresses}
+            for key, address in distinct.items():
+                errors_by_address.setdefault(spellings.setdefault(key, address), []).append(error)
+    for address, errors in errors_by_address.items():
+        await _send_reminder(context, address, errors)
         yield
 
 
-async def _reminded(context: Context, file: UncorrectedSubmission, dispenser: Dispenser | None) -> Sequence[str]:
-    """Return who is reminded of a file. Who uploaded it is left out after they stopped being a contact."""
-    if not file.contact and (named := context.programme.submitters.get(file.sender)):
-        return [named]
+async def _load_due_errors(context: Context) -> AsyncIterator[Sequence[UncorrectedSubmission]]:
+    """Yield the open errors that get a reminder today, page by page."""
+    first_day = context.today - timedelta(days=context.policy.error_reminder_days)
+    yesterday = context.today - timedelta(days=1)
+    foreign_may_send = check_rules(context.policy, context.today).severity("R21.submitter") != "error"
+    pages = submissions.uncorrected(
+        context.tx, reported_from=first_day, reported_to=yesterday, also_foreign=foreign_may_send
+    )
+    async for page in pages:
+        yield page
+    if unreported := await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=yesterday):
+        yield unreported
+
+
+async def _find_recipients(
+    context: Context, error: UncorrectedSubmission, dispenser: Dispenser | None, *, may_send: bool
+) -> Sequence[str]:
+    """Return who is reminded of an open error. An uploader is left out after they stopped being a contact."""
+    sender_address = None if error.contact else context.programme.submitters.get(error.sender)
+    if error.problem == "missing_days" and dispenser is not None:
+        # Only the pharmacy knows whether it dispensed anything on those days.
+        return [*dispenser.contacts, *([sender_address] if sender_address and may_send else [])]
+    if not may_send:
+        return []
+    if sender_address:
+        return [sender_address]
     if dispenser is not None and dispenser.contacts:
         return dispenser.contacts
-    if file.contact:
-        return [file.contact] if await dispensers.of_contact(context.tx, file.contact) else []
-    address = await publishers.contact_of(context.tx, file.sender)
+    if error.contact:
+        return [error.contact] if await dispensers.of_contact(context.tx, error.contact) else []
+    return await _find_sender_contacts(context, error)
+
+
+async def _find_sender_contacts(context: Context, error: UncorrectedSubmission) -> Sequence[str]:
+    """Return who stands in for the sender of an error that has no registered pharmacy."""
+    address = await publishers.contact_of(context.tx, error.sender)
+    if error.problem == "failed_file":  # These are the addresses that were told of the failure.
+        if shared_contacts := await dispensers.contacts_of_submitter(context.tx, error.sender):
+            return shared_contacts
+        address = address or context.programme.submitters.get("*")
     return [address] if address else []
 
 
@@ -63,28 +95,41 @@ def _may_send(programme: Programme, sender: str) -> bool:
     return sender in set(table) and any(kind.startswith("dispensation.") for kind in table.kinds_of(sender))
 
 
-def _remind(
-    context: Context, address: str, files: Sequence[UncorrectedSubmission], faults: Sequence[Mapping[str, JsonValue]]
-) -> None:
-    until = timedelta(days=context.policy.error_reminder_days)
-    context.notify(
-        "submission.error_reminder",
-        address,
-        {
-            "errors": sum(one.errors for one in files),
-            "files": [
-                {
-                    "file": one.file_name or f"file {one.transaction_control}",
-                    "pharmacy": one.dispenser or None,
-                    "errors": one.errors,
-                    "reported_on": one.reported_on.isoformat(),
-                    "last_on": (one.reported_on + until).isoformat(),
-                }
-                for one in files
-            ],
-            "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
-        },
+async def _send_reminder(context: Context, address: str, errors: Sequence[UncorrectedSubmission]) -> None:
+    record_errors = [error for error in errors if error.problem == "records"]
+    other_errors = merge_failed_files(error for error in errors if error.problem != "records")
+    listed = sorted([*record_errors, *other_errors], key=lambda error: error.reported_on)
+    faults = await submissions.open_faults(
+        context.tx, [error.seq for error in record_errors], most=context.policy.faults_listed_max
     )
+    facts: dict[str, JsonValue] = {
+        "errors": sum(error.errors for error in listed),
+        "files": [await _describe_error(context, error) for error in listed[:_ROWS_MAX]],
+        "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
+    }
+    context.notify("submission.error_reminder", address, facts)
+
+
+async def _describe_error(context: Context, error: UncorrectedSubmission) -> dict[str, JsonValue]:
+    """Return one row of a reminder."""
+    last_reminder_on = error.reported_on + timedelta(days=context.policy.error_reminder_days)
+    row: dict[str, JsonValue] = {
+        "file": name_file(error),
+        "pharmacy": error.dispenser or None,
+        "errors": error.errors,
+        "reported_on": error.reported_on.isoformat(),
+        "last_on": last_reminder_on.isoformat(),
+    }
+    if error.problem == "missing_days":
+        gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
+        dates = describe_periods(gap.period for gap in gaps)
+        row["file"] = f"Missing days: {dates}"  # A site's own template may show only this field.
+        row["missing_days"] = dates
+    elif error.problem == "failed_file":
+        reports = await submissions.reports_on(context.tx, [error.seq])
+        causes = [fault["message"] for fault in reports[error.seq]["faults"] if fault["severity"] != "warning"]
+        row["failure"] = causes[0] if causes else reports[error.seq]["text"]
+    return row
 
 
 @daily("08:00", waits_for_reports=True)

@@ -7,19 +7,20 @@ from datetime import date
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.dispensing.deadlines import overdue_of
+from handlers.dispensing.deadlines import find_unprocessed_day, overdue_of
 from handlers.dispensing.senders import configured_senders, is_sender
 from handlers.lists import owners
 from handlers.lists.reading import computed, newest_first, oldest_first, shown
 from handlers.lists.word_patterns import search_words
 from handlers.outcomes import Refuse
 from messages.list import ListRequested
-from messages.lists.dispensers import ErrorClosing, ListedDispenser, ListedSender, UncorrectedFile
+from messages.lists.dispensers import ErrorClosing, ListedDispenser, ListedGap, ListedSender, UncorrectedFile
 from messages.values.typed import plain_number
 from store.contract import Row, Value
 from store.dispensing import dispensers as register
-from store.dispensing import publishers, submissions
+from store.dispensing import publishers, reporting_gaps, submissions
 from store.dispensing.dispensers import Dispenser, OverdueDispenser
+from store.dispensing.reporting_gaps import Gap
 from store.fields import count_with
 
 _CLOSINGS_MAX: Final = 20
@@ -55,7 +56,11 @@ async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[Liste
     """Dispensers by name, or those of a `state`; `search` takes parts of a name or address, or a number."""
     known = await register.by_number(context.tx, [_number(row) for row in rows]) or {}
     duties = await register.with_periods(context.tx, rows)
-    listed = [await _dispenser(context, row, known[_number(row)], duty) for row, duty in zip(rows, duties, strict=True)]
+    processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
+    listed = [
+        await _dispenser(context, row, known[_number(row)], duty, processed_before)
+        for row, duty in zip(rows, duties, strict=True)
+    ]
     return [dispenser for dispenser in listed if dispenser.missing_from or context.message.state != "late"]
 
 
@@ -63,10 +68,15 @@ def _number(row: Row) -> str:
     return str(row["dea"] or row["npi"] or row["ncpdp"])
 
 
-async def _dispenser(context: AnyContext, row: Row, known: Dispenser, duty: OverdueDispenser) -> ListedDispenser:
+async def _dispenser(
+    context: AnyContext, row: Row, known: Dispenser, duty: OverdueDispenser, processed_before: date
+) -> ListedDispenser:
     tx, key = context.tx, known.dispenser
     stops_reminders = bool(row["closed_on"] and row["stops_reminders"])
-    overdue = None if stops_reminders else overdue_of(duty, context.today, context.policy)
+    overdue = (
+        None if stops_reminders else overdue_of(duty, context.today, context.policy, processed_before=processed_before)
+    )
+    gaps = await reporting_gaps.load_for_dispenser(tx, key) if known.has_gaps else ()
     closings = (
         await tx.rows("lists_dispensers.closings", dispenser=key, most=_CLOSINGS_MAX) if context.message.only else ()
     )
@@ -87,7 +97,15 @@ async def _dispenser(context: AnyContext, row: Row, known: Dispenser, duty: Over
         ],
         stops_reminders=stops_reminders,
         closings=[shown(ErrorClosing, closing) for closing in closings],
+        gaps=_list_gaps(gaps),
     )
+
+
+def _list_gaps(gaps: Sequence[Gap]) -> list[ListedGap]:
+    return [
+        ListedGap(missing_from=gap.missing_from, missing_to=gap.missing_to, file=gap.seq, number=gap.number)
+        for gap in gaps
+    ]
 
 
 def _query_of_errors(asked: ListRequested) -> str:
@@ -113,14 +131,19 @@ async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequenc
     known = await register.by_number(context.tx, {row["number"] for row in rows}) or {}
     listed = []
     for row in rows:
-        found = await context.tx.rows("lists_dispensers.checks", file=row["file"], number=row["number"])
+        found = await context.tx.rows(
+            "lists_dispensers.checks", file=row["file"], number=row["number"], problem=row["problem"]
+        )
         checks = sorted({check for error in found for check in error["checks"].split()})
         if pharmacy := known.get(row["number"]):
             whose: tuple[str, str] | None = (row["number"], pharmacy.name)
         else:
             whose = await submissions.only_pharmacy(context.tx, row["file"])
         dispenser, name = whose or (None, None)
-        listed.append(shown(UncorrectedFile, row, dispenser=dispenser, name=name, checks=checks))
+        gaps: Sequence[Gap] = ()
+        if row["problem"] == "missing_days":
+            gaps = await reporting_gaps.load_for_error(context.tx, row["file"], row["number"])
+        listed.append(shown(UncorrectedFile, row, dispenser=dispenser, name=name, checks=checks, gaps=_list_gaps(gaps)))
     return listed
 
 

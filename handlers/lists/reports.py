@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from datetime import timedelta
 from typing import Any
 
 from handlers.context import AnyContext
-from handlers.dispensing.deadlines import next_report, overdue_of
+from handlers.dispensing.deadlines import cover_due_on, find_unprocessed_day, next_report, overdue_of
 from handlers.dispensing.reports import faults_of_record, part_of_result
 from handlers.lists import owners
 from handlers.lists.reading import computed, newest_first, oldest_first, shown
 from messages.list import ListRequested, MissingDays, OpenError, Submission
 from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
 from store.contract import Row
-from store.dispensing import dispensers
+from store.dispensing import dispensers, reporting_gaps
 from store.dispensing import submissions as stored
 from store.dispensing.drugs import by_ndc
 
@@ -66,7 +67,7 @@ async def _with_own_numbers(context: AnyContext, rows: Sequence[Row]) -> Sequenc
 
 @newest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.open_errors_of_pharmacy"})
 async def open_errors(context: AnyContext, rows: Sequence[Row]) -> Sequence[OpenError]:
-    """One's own records that are not stored yet, and what is wrong with them."""
+    """One's own records and failed files that are not stored yet, and what is wrong with them."""
     reports = await stored.reports_on(context.tx, {row["seq"] for row in rows})
     return [
         shown(OpenError, row, checks=row["checks"].split(), faults=_faults(reports[row["seq"]], row)) for row in rows
@@ -74,19 +75,36 @@ async def open_errors(context: AnyContext, rows: Sequence[Row]) -> Sequence[Open
 
 
 def _faults(report: Mapping[str, Any], row: Row) -> Sequence[Mapping[str, Any]]:
+    if row["problem"] == "failed_file":
+        return [fault for fault in report["faults"] if fault["severity"] != "warning"]
     return faults_of_record(report, row["dispenser"], row["prescription_number"], row["filled_on"])
 
 
 @oldest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.missing_days_of_pharmacy"})
 async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[MissingDays]:
     """One's own pharmacies without a report for some days."""
-    behind = await dispensers.with_periods(context.tx, rows)
-    overdue = (overdue_of(one, context.today, context.policy) for one in behind)
-    return [
-        MissingDays(dispenser=one.dispenser, name=one.name, missing_from=one.missing_from, due_on=one.due_on)
-        for one in overdue
-        if one is not None
-    ]
+    processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
+    items = []
+    for dispenser in await dispensers.with_periods(context.tx, rows):
+        key = dispenser.dispenser
+        for gap in await reporting_gaps.load_for_dispenser(context.tx, key):
+            due_on = cover_due_on(dispenser.kind, gap.missing_from - timedelta(days=1), context.policy)
+            items.append(
+                MissingDays(
+                    dispenser=key,
+                    name=dispenser.name,
+                    missing_from=gap.missing_from,
+                    missing_to=gap.missing_to,
+                    due_on=due_on,
+                )
+            )
+        if overdue := overdue_of(dispenser, context.today, context.policy, processed_before=processed_before):
+            items.append(
+                MissingDays(
+                    dispenser=key, name=dispenser.name, missing_from=overdue.missing_from, due_on=overdue.due_on
+                )
+            )
+    return items
 
 
 @computed(owners.contact)

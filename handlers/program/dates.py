@@ -53,6 +53,23 @@ def day_text(day: date) -> str:
     return f"{day:%A, %B %-d, %Y}"
 
 
+def describe_periods(periods: Iterable[tuple[date, date]]) -> str:
+    """Return periods for a sentence, such as ``June 9, 2026 and June 11 to June 15, 2026``."""
+    texts = [_describe_period(*period) for period in periods]
+    if len(texts) > 2:
+        return f"{'; '.join(texts[:-1])}; and {texts[-1]}"
+    return " and ".join(texts)
+
+
+def _describe_period(first_day: date, last_day: date) -> str:
+    last_text = f"{last_day:%B %-d, %Y}"
+    if first_day == last_day:
+        return last_text
+    if first_day.year == last_day.year:
+        return f"{first_day:%B %-d} to {last_text}"
+    return f"{first_day:%B %-d, %Y} to {last_text}"
+
+
 # How people read lengths of time and numbers.
 
 

@@ -23,11 +23,20 @@ class ErrorClosing(Shown):
     closed_at: Moment
 
 
+class ListedGap(Shown):
+    """Overdue days that a dispenser skipped (rule 42). ``file`` and ``number`` name them in ``dispenser.errors_closed``."""
+
+    missing_from: Day
+    missing_to: Day
+    file: int
+    number: str
+
+
 class ListedDispenser(Shown):
     """A registered dispenser. ``number`` names it in messages. The first of ``contacts`` is its ``contact_email``.
 
-    It owes no report for the days up to ``covered_to``. While it is late, it has ``missing_from`` and ``days_overdue``, which
-    counts business days. The latest ``closings`` are there with ``only``.
+    It owes no report for the days up to ``covered_to``, except its ``gaps``. While it is late, it has ``missing_from`` and
+    ``days_overdue``, which counts business days. The latest ``closings`` are there with ``only``.
     """
 
     number: str
@@ -49,12 +58,14 @@ class ListedDispenser(Shown):
     closed_on: Day | None = None
     stops_reminders: bool
     closings: tuple[ErrorClosing, ...] = ()
+    gaps: tuple[ListedGap, ...] = ()
 
 
 class UncorrectedFile(Shown):
     """The open errors of one pharmacy in one file (rule 47).
 
     ``number`` is empty if it was itself wrong. ``dispenser`` and ``name`` are there if the pharmacy is registered.
+    ``problem`` is ``records``, ``failed_file`` or ``missing_days``. Only the last has ``gaps``.
     """
 
     file: int
@@ -67,6 +78,8 @@ class UncorrectedFile(Shown):
     errors: int
     checks: tuple[str, ...]
     reported_on: Day
+    problem: str = "records"
+    gaps: tuple[ListedGap, ...] = ()
 
 
 class ListedSender(Shown):

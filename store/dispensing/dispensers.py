@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date
 from typing import Final, Literal, NamedTuple
 
@@ -48,6 +48,8 @@ class Dispenser:
     covered_to: str = ""
     exemptions: tuple[Exemption, ...] = ()
     further_contacts: tuple[str, ...] = ()
+    has_gaps: bool = field(default=False, compare=False)
+    """Whether days before ``covered_to`` are missing (rule 42). Only ``by_number`` and ``get`` load it."""
 
     @property
     def contacts(self) -> tuple[str, ...]:
@@ -140,7 +142,7 @@ async def by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, D
         exemptions[row["dispenser"]].append(
             Exemption(row["reason"] or _TEMPORARILY_CLOSED, row["from_on"], row["to_on"])
         )
-    return {row["number"]: _dispenser(row, exemptions[row["dispenser"]]) for row in rows}
+    return {row["number"]: _dispenser(row, exemptions[row["dispenser"]], has_gaps=row["gaps"] > 0) for row in rows}
 
 
 async def has_closed(tx: Transaction, number: str, *, by: date) -> bool:
@@ -251,6 +253,14 @@ async def overdue(
         yield await with_periods(tx, rows)
 
 
+async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, OverdueDispenser]:
+    """Return these dispensers by their key, with their zero reports, exemptions and closing days."""
+    if not keys:
+        return {}
+    rows = await tx.rows("dispensers.with_keys", dispensers=json.dumps(sorted(keys)))
+    return {history.dispenser: history for history in await with_periods(tx, rows)}
+
+
 async def with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[OverdueDispenser]:
     """Return the dispensers in these rows, with their zero reports and exemptions."""
     names = [row["dispenser"] for row in rows]
@@ -268,6 +278,6 @@ async def with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[Overdue
     ]
 
 
-def _dispenser(row: Row, exemptions: Sequence[Exemption]) -> Dispenser:
+def _dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
     lists = {name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts")}
-    return read(Dispenser, row, **lists, contact_phone="", exemptions=tuple(exemptions))
+    return read(Dispenser, row, **lists, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps)

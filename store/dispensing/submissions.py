@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any, Final, NamedTuple
 
+from messages.dispenser import Problem
 from store.contract import Row, Transaction, as_text
-from store.dispensing.dispensations import Content
+from store.dispensing.dispensations import Content, Identity, identity_in
 from store.dispensing.order import Said
 from store.fields import count_with, read
 from store.paging import paged
@@ -54,6 +55,8 @@ class UncorrectedSubmission:
     """The dispenser of the records in error. Empty if there are several, or if it is unknown."""
     contact: str = ""
     """The person who sent it through a portal."""
+    problem: Problem = "records"
+    """What the errors are about. A failed file and missing days count as one error for each pharmacy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +79,10 @@ class OpenError(NamedTuple):
     fill_number: str
     partial_fill: str
     checks: str
+
+    def is_corrected_by(self, key: Sequence[str]) -> bool:
+        """Return whether the record with this ``correction_key`` corrects the error."""
+        return all(own_value in ("", value) for own_value, value in zip(self[:5], key, strict=True))
 
 
 def correction_key(content: Content) -> tuple[str, str, str, str, str]:
@@ -241,8 +248,29 @@ async def has_open_errors(tx: Transaction, dispensers: Collection[str], senders:
 
     Records without a valid dispenser count if they came from one of these senders.
     """
+    return "records" in await load_open_problems(tx, dispensers, senders)
+
+
+async def load_open_problems(tx: Transaction, dispensers: Collection[str], senders: Collection[str]) -> set[Problem]:
+    """Return what the open errors of these dispensers are about, and those of these senders that name no dispenser."""
     named = json.dumps(sorted({*dispensers, ""}))
-    return await tx.row("submissions.any_open", dispensers=named, senders=json.dumps(sorted(senders))) is not None
+    rows = await tx.rows("submissions.open_problems", dispensers=named, senders=json.dumps(sorted(senders)))
+    return {row["problem"] for row in rows}
+
+
+async def load_record_times(tx: Transaction, prescriptions: Collection[tuple[str, str]]) -> Mapping[Identity, str]:
+    """Return the stored records of some prescriptions, each with the time at which its last version was created.
+
+    A prescription is a dispenser and a prescription number.
+    """
+    # PostgreSQL accepts no NUL in JSON, and no stored number has one.
+    storable = [prescription for prescription in prescriptions if "\0" not in "".join(prescription)]
+    times = {}
+    for start in range(0, len(storable), _SLICE_ROWS):
+        part = json.dumps(storable[start : start + _SLICE_ROWS])
+        for row in await tx.rows("submissions.record_times", prescriptions=part):
+            times[identity_in(row)] = row["said_at"]
+    return times
 
 
 async def close_corrected(tx: Transaction, records: Sequence[tuple[str, ...]], *, now: datetime, seq: int) -> None:
@@ -268,7 +296,20 @@ async def uncorrected(
         reported_from=reported_from.isoformat(), reported_to=reported_to.isoformat(), also_foreign=int(also_foreign),
     )  # fmt: skip
     async for rows in pages:
-        yield [read(UncorrectedSubmission, row) for row in rows]
+        yield [read(UncorrectedSubmission, row, problem="records") for row in rows]
+
+
+async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: date) -> list[UncorrectedSubmission]:
+    """Return the open errors of failed files and missing days that began on some days, one for each pharmacy."""
+    pages = paged(
+        tx,
+        "submissions.unreported",
+        page=_SLICE_ROWS,
+        after={"after": ("no", 0)},
+        reported_from=reported_from.isoformat(),
+        reported_to=reported_to.isoformat(),
+    )
+    return [read(UncorrectedSubmission, row) async for rows in pages for row in rows]
 
 
 async def open_faults(tx: Transaction, messages: Sequence[int], *, most: int) -> Sequence[Mapping[str, Any]]:
@@ -312,15 +353,45 @@ async def ask_for_kept_out(tx: Transaction, number: str, sender: str) -> int:
 
 
 async def close_uncorrected(
-    tx: Transaction, seq: int, number: str, *, administrator: str, reason: str, now: datetime
+    tx: Transaction,
+    seq: int,
+    number: str,
+    *,
+    administrator: str,
+    reason: str,
+    now: datetime,
+    problem: Problem | None = None,
 ) -> int:
-    """Close the open errors of one pharmacy in one message, and keep who did it and why. Return how many there were."""
-    closing: dict[str, int | str] = {"seq": seq, "closed_at": as_text(now)}
-    if errors := await tx.run("submissions.close_errors", **closing, dispenser=number):
-        whose = number or (await only_pharmacy(tx, seq) or ("",))[0]
-        closing |= {"dispenser": whose, "errors": errors, "administrator": administrator, "reason": reason}
-        await tx.run("submissions.insert_closing", **closing)
+    """Close the open errors of one pharmacy in one message, and keep who did it and why. Return how many there were.
+
+    With ``problem``, errors that are about something else stay open.
+    """
+    closed_at = as_text(now)
+    if problem is None:
+        errors = await tx.run("submissions.close_errors", seq=seq, dispenser=number, closed_at=closed_at)
+    else:
+        errors = await tx.run(
+            "submissions.close_problem", seq=seq, dispenser=number, problem=problem, closed_at=closed_at
+        )
+    if errors:
+        number = number or (await only_pharmacy(tx, seq) or ("",))[0]
+        await insert_closing(tx, seq, number, errors=errors, administrator=administrator, reason=reason, now=now)
     return errors
+
+
+async def insert_closing(
+    tx: Transaction, seq: int, number: str, *, errors: int, administrator: str, reason: str, now: datetime
+) -> None:
+    """Store that an administrator closed errors of one pharmacy in one message, and why."""
+    await tx.run(
+        "submissions.insert_closing",
+        seq=seq,
+        dispenser=number,
+        errors=errors,
+        administrator=administrator,
+        reason=reason,
+        closed_at=as_text(now),
+    )
 
 
 async def listed(

@@ -26,13 +26,15 @@ INSERT INTO dispenser_numbers (number, dispenser) VALUES (:number, :dispenser)
 -- name: among sqlite
 -- The dispensers with these numbers.
 SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp, d.contact_email, d.submitters,
-    d.further_contacts, d.covered_to
+    d.further_contacts, d.covered_to,
+    (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) AS gaps
 FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE n.number IN (SELECT value FROM json_each(:numbers))
 
 -- name: among postgres
 SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp, d.contact_email, d.submitters,
-    d.further_contacts, d.covered_to
+    d.further_contacts, d.covered_to,
+    (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) AS gaps
 FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE n.number IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
 
@@ -155,6 +157,14 @@ WHERE (closed_on IS NULL OR covered_to < closed_on) AND kind = :kind AND covered
   AND (closed_on IS NULL OR stops_reminders = 0)
   AND (covered_to > :after_day OR (covered_to = :after_day AND dispenser > :after))
 ORDER BY covered_to, dispenser LIMIT :most
+
+-- name: with_keys sqlite
+SELECT dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on FROM dispensers
+WHERE dispenser IN (SELECT value FROM json_each(:dispensers))
+
+-- name: with_keys postgres
+SELECT dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on FROM dispensers
+WHERE dispenser IN (SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))
 
 -- name: reporting
 -- How many dispensers must report.

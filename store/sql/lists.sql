@@ -60,13 +60,15 @@ WHERE alert_id = :only AND state = 'posted' AND no < :after
 -- name: submissions
 -- Rule 47: The submissions of a sender with their reports, the latest first.
 SELECT no AS mark, seq, sender, contact, transaction_control AS "transaction", file_name, received_at, report, 0 AS is_alone,
-    (SELECT count(*) FROM open_errors AS e WHERE e.seq = submissions.seq AND e.corrected_at IS NULL) AS open_errors
+    (SELECT count(*) FROM open_errors AS e
+        WHERE e.seq = submissions.seq AND e.corrected_at IS NULL AND e.problem <> 'missing_days') AS open_errors
 FROM submissions WHERE sender = :owner AND contact = '' AND no < :after AND CAST(:only AS TEXT) IN ('', transaction_control)
 ORDER BY no DESC LIMIT :most
 
 -- name: submissions_of_pharmacy
 SELECT s.no AS mark, s.seq, s.sender, s.contact, s.transaction_control AS "transaction", s.file_name, s.received_at, s.report,
-    p.is_alone, (SELECT count(*) FROM open_errors AS e WHERE e.seq = s.seq AND e.corrected_at IS NULL) AS open_errors
+    p.is_alone, (SELECT count(*) FROM open_errors AS e
+        WHERE e.seq = s.seq AND e.corrected_at IS NULL AND e.problem <> 'missing_days') AS open_errors
 FROM submission_pharmacies AS p JOIN submissions AS s ON s.no = p.submission_no
 WHERE p.dispenser = :owner AND p.submission_no < :after AND CAST(:only AS TEXT) IN ('', s.transaction_control)
 ORDER BY p.submission_no DESC LIMIT :most
@@ -92,30 +94,36 @@ WHERE p.seq = :seq AND p.is_alone = 1 AND z.dispenser = p.dispenser AND z.seq = 
 -- name: open_errors
 -- Rule 47: The records of a sender that need a correction, the latest first.
 SELECT e.no AS mark, e.seq, e.dispenser, e.prescription_number, e.filled_on, e.fill_number, e.partial_fill, e.checks, e.reported_on,
-    s.transaction_control AS "transaction", s.file_name
+    e.problem, s.transaction_control AS "transaction", s.file_name
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
 WHERE e.sender = :owner AND s.contact = '' AND e.corrected_at IS NULL AND e.no < :after AND CAST(:only AS TEXT) IN ('', e.prescription_number)
+    AND e.problem <> 'missing_days'
 ORDER BY e.no DESC LIMIT :most
 
 -- name: open_errors_of_pharmacy
 -- An error has no dispenser if the pharmacy's numbers were wrong. It still belongs to the only pharmacy of its file.
 SELECT e.no AS mark, e.seq, e.dispenser, e.prescription_number, e.filled_on, e.fill_number, e.partial_fill, e.checks, e.reported_on,
-    s.transaction_control AS "transaction", s.file_name
+    e.problem, s.transaction_control AS "transaction", s.file_name
 FROM submission_pharmacies AS p JOIN open_errors AS e ON e.seq = p.seq AND (e.dispenser = p.number OR p.is_alone = 1)
     JOIN submissions AS s ON s.no = p.submission_no
 WHERE p.dispenser = :owner AND e.corrected_at IS NULL AND e.no < :after AND CAST(:only AS TEXT) IN ('', e.prescription_number)
+    AND e.problem <> 'missing_days'
 ORDER BY e.no DESC LIMIT :most
 
 -- name: missing_days_of_pharmacy
 SELECT dispenser AS mark, dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on
 FROM dispensers
-WHERE dispenser = :owner AND dispenser > :after AND (closed_on IS NULL OR covered_to < closed_on) AND covered_to <= :reported_to
+WHERE dispenser = :owner AND dispenser > :after
+    AND (((closed_on IS NULL OR covered_to < closed_on) AND covered_to <= :reported_to)
+        OR (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = dispensers.dispenser) > 0)
     AND CAST(:only AS TEXT) IN ('', dispenser)
 
 -- name: missing_days
--- Rule 42: The dispensers of a sender that reported nothing after a day.
+-- Rule 42: The dispensers of a sender that reported nothing after a day, or that skipped days.
 SELECT d.dispenser AS mark, d.dispenser, d.name, d.kind, d.dea, d.npi, d.ncpdp, d.contact_email, d.contact_phone, d.covered_to, d.closed_on
 FROM dispenser_submitters AS s JOIN dispensers AS d ON d.dispenser = s.dispenser
-WHERE s.sender = :owner AND s.dispenser > :after AND (d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :reported_to
+WHERE s.sender = :owner AND s.dispenser > :after
+    AND (((d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :reported_to)
+        OR (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) > 0)
     AND CAST(:only AS TEXT) IN ('', d.dispenser)
 ORDER BY s.dispenser LIMIT :most

@@ -68,35 +68,39 @@ FROM dispenser_numbers AS n JOIN error_closings AS c ON c.dispenser = n.number
 WHERE n.dispenser = :dispenser ORDER BY c.no DESC LIMIT :most
 
 -- name: errors_of_all
-SELECT min(e.no) AS mark, e.seq AS file, s.file_name, s.transaction_control AS "transaction", e.sender, e.dispenser AS number,
+SELECT min(e.no) AS mark, e.seq AS file, coalesce(s.file_name, '') AS file_name,
+    coalesce(s.transaction_control, '') AS "transaction", e.sender, e.dispenser AS number, e.problem,
     count(*) AS errors, min(e.reported_on) AS reported_on
-FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
+FROM open_errors AS e LEFT JOIN submissions AS s ON s.seq = e.seq
 WHERE e.corrected_at IS NULL
-GROUP BY e.seq, s.file_name, s.transaction_control, e.sender, e.dispenser
+GROUP BY e.seq, s.file_name, s.transaction_control, e.sender, e.dispenser, e.problem
 HAVING min(e.no) < :after ORDER BY mark DESC LIMIT :most
 
 -- name: errors_in_file
-SELECT min(e.no) AS mark, e.seq AS file, s.file_name, s.transaction_control AS "transaction", e.sender, e.dispenser AS number,
+SELECT min(e.no) AS mark, e.seq AS file, coalesce(s.file_name, '') AS file_name,
+    coalesce(s.transaction_control, '') AS "transaction", e.sender, e.dispenser AS number, e.problem,
     count(*) AS errors, min(e.reported_on) AS reported_on
-FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
+FROM open_errors AS e LEFT JOIN submissions AS s ON s.seq = e.seq
 WHERE e.corrected_at IS NULL AND e.seq = :file
-GROUP BY e.seq, s.file_name, s.transaction_control, e.sender, e.dispenser
+GROUP BY e.seq, s.file_name, s.transaction_control, e.sender, e.dispenser, e.problem
 HAVING min(e.no) < :after ORDER BY mark DESC LIMIT :most
 
 -- name: errors_of_number
 -- The number need not be registered. If it is, the dispenser's other numbers count too.
-SELECT min(e.no) AS mark, e.seq AS file, s.file_name, s.transaction_control AS "transaction", e.sender, e.dispenser AS number,
+SELECT min(e.no) AS mark, e.seq AS file, coalesce(s.file_name, '') AS file_name,
+    coalesce(s.transaction_control, '') AS "transaction", e.sender, e.dispenser AS number, e.problem,
     count(*) AS errors, min(e.reported_on) AS reported_on
-FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
+FROM open_errors AS e LEFT JOIN submissions AS s ON s.seq = e.seq
 WHERE e.corrected_at IS NULL AND e.dispenser IN (SELECT '' UNION SELECT CAST(:number AS TEXT) UNION SELECT o.number
     FROM dispenser_numbers AS n JOIN dispenser_numbers AS o ON o.dispenser = n.dispenser WHERE n.number = :number)
     AND (e.dispenser <> '' OR (SELECT dispenser FROM dispenser_numbers WHERE number = :number)
         = (SELECT p.dispenser FROM submission_pharmacies AS p WHERE p.seq = e.seq AND p.is_alone = 1 LIMIT 1))
-GROUP BY e.seq, s.file_name, s.transaction_control, e.sender, e.dispenser
+GROUP BY e.seq, s.file_name, s.transaction_control, e.sender, e.dispenser, e.problem
 HAVING min(e.no) < :after ORDER BY mark DESC LIMIT :most
 
 -- name: checks
-SELECT DISTINCT checks FROM open_errors WHERE seq = :file AND dispenser = :number AND corrected_at IS NULL
+SELECT DISTINCT checks FROM open_errors
+WHERE seq = :file AND dispenser = :number AND problem = :problem AND corrected_at IS NULL
 
 -- name: has_sent
 SELECT no FROM submissions WHERE sender = :sender LIMIT 1

@@ -39,7 +39,8 @@ SELECT number FROM submission_pharmacies
 WHERE submission_no = :no AND dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
 
 -- name: open_by_pharmacy
-SELECT dispenser, count(*) AS errors FROM open_errors WHERE seq = :seq AND corrected_at IS NULL GROUP BY dispenser
+SELECT dispenser, count(*) AS errors FROM open_errors
+WHERE seq = :seq AND corrected_at IS NULL AND problem <> 'missing_days' GROUP BY dispenser
 
 -- name: processed
 -- The transaction that used the number. If there is none, the last one that was refused. Failed files and tests do not count.
@@ -75,12 +76,12 @@ WHERE sender = :sender AND contact = :contact AND transaction_control = :transac
 
 -- name: end_errors sqlite
 -- Rules 47 and 49: The transaction is void, so its errors need no correction.
-UPDATE open_errors SET corrected_at = :corrected_at WHERE seq = :seq AND corrected_at IS NULL AND dispenser NOT IN
-    (SELECT value FROM json_each(:but_of))
+UPDATE open_errors SET corrected_at = :corrected_at WHERE seq = :seq AND corrected_at IS NULL AND problem = 'records'
+    AND dispenser NOT IN (SELECT value FROM json_each(:but_of))
 
 -- name: end_errors postgres
-UPDATE open_errors SET corrected_at = :corrected_at WHERE seq = :seq AND corrected_at IS NULL AND dispenser NOT IN
-    (SELECT jsonb_array_elements_text(CAST(:but_of AS jsonb)))
+UPDATE open_errors SET corrected_at = :corrected_at WHERE seq = :seq AND corrected_at IS NULL AND problem = 'records'
+    AND dispenser NOT IN (SELECT jsonb_array_elements_text(CAST(:but_of AS jsonb)))
 
 -- name: keep_error
 -- Rule 47: A record that could not be stored needs a correction.
@@ -94,28 +95,29 @@ FROM (SELECT n.no, min(e.reported_on) AS reported_on
     FROM open_errors AS n JOIN open_errors AS e
       ON e.dispenser IN ('', n.dispenser) AND e.prescription_number IN ('', n.prescription_number)
     WHERE n.seq = :seq AND n.corrected_at IS NULL AND e.corrected_at IS NULL AND e.seq <> n.seq
+      AND n.problem = 'records' AND e.problem = 'records'
       AND e.filled_on IN ('', n.filled_on) AND e.fill_number IN ('', n.fill_number) AND e.partial_fill IN ('', n.partial_fill)
       AND (e.dispenser <> '' OR e.sender = n.sender)
     GROUP BY n.no) AS first
 WHERE told.no = first.no
 
--- name: any_open sqlite
--- An open error of these dispensers. If the dispenser is unknown, an open error of these senders.
-SELECT no FROM open_errors
+-- name: open_problems sqlite
+-- What the open errors of these dispensers are about. If the dispenser is unknown, the open errors of these senders count.
+SELECT DISTINCT problem FROM open_errors
 WHERE corrected_at IS NULL AND dispenser IN (SELECT value FROM json_each(:dispensers))
-  AND (dispenser <> '' OR sender IN (SELECT value FROM json_each(:senders))) LIMIT 1
+  AND (dispenser <> '' OR sender IN (SELECT value FROM json_each(:senders)))
 
--- name: any_open postgres
-SELECT no FROM open_errors
+-- name: open_problems postgres
+SELECT DISTINCT problem FROM open_errors
 WHERE corrected_at IS NULL AND dispenser IN (SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))
-  AND (dispenser <> '' OR sender IN (SELECT jsonb_array_elements_text(CAST(:senders AS jsonb)))) LIMIT 1
+  AND (dispenser <> '' OR sender IN (SELECT jsonb_array_elements_text(CAST(:senders AS jsonb))))
 
 -- name: correct sqlite
 -- Closes the open errors of corrected records. An empty field of an error matches any value. Each item of the JSON list has
 -- sender, dispenser, prescription number, day, fill number and partial fill as texts.
 UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
     SELECT e.no FROM json_each(:records) AS r CROSS JOIN open_errors AS e
-    WHERE e.corrected_at IS NULL AND e.seq <> :seq
+    WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.seq <> :seq
       AND e.dispenser IN ('', json_extract(r.value, '$[1]')) AND e.prescription_number IN ('', json_extract(r.value, '$[2]'))
       AND e.filled_on IN ('', json_extract(r.value, '$[3]')) AND e.fill_number IN ('', json_extract(r.value, '$[4]'))
       AND e.partial_fill IN ('', json_extract(r.value, '$[5]'))
@@ -125,12 +127,12 @@ UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
 UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
     SELECT e.no FROM jsonb_array_elements(CAST(:records AS jsonb)) AS r(value) JOIN open_errors AS e
       ON e.dispenser IN ('', r.value->>1) AND e.prescription_number IN ('', r.value->>2)
-    WHERE e.corrected_at IS NULL AND e.seq <> :seq AND e.filled_on IN ('', r.value->>3)
+    WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.seq <> :seq AND e.filled_on IN ('', r.value->>3)
       AND e.fill_number IN ('', r.value->>4) AND e.partial_fill IN ('', r.value->>5)
       AND (e.dispenser <> '' OR e.sender = r.value->>0))
 
 -- name: count_uncorrected
-SELECT count(*) AS number FROM open_errors WHERE corrected_at IS NULL
+SELECT count(*) AS number FROM open_errors WHERE corrected_at IS NULL AND problem = 'records'
 
 -- name: uncorrected sqlite
 -- Rule 47: Submissions of some days with records in error, oldest first, page by page. If also_foreign is 0, records are left
@@ -139,7 +141,7 @@ SELECT e.seq, e.sender, e.reported_on, s.transaction_control, s.file_name, s.con
     CASE WHEN count(DISTINCT e.dispenser) = 1 THEN max(e.dispenser) ELSE '' END AS dispenser
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
     LEFT JOIN dispenser_numbers AS n ON n.number = e.dispenser LEFT JOIN dispensers AS d ON d.dispenser = n.dispenser
-WHERE e.corrected_at IS NULL AND e.reported_on >= :reported_from AND e.reported_on <= :reported_to
+WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.reported_on >= :reported_from AND e.reported_on <= :reported_to
   AND (e.reported_on > :after_day OR (e.reported_on = :after_day AND e.seq > :after_seq))
   AND (:also_foreign = 1 OR d.submitters IS NULL OR e.sender IN (SELECT value FROM json_each(d.submitters)))
 GROUP BY e.reported_on, e.seq, e.sender, s.transaction_control, s.file_name, s.contact
@@ -150,20 +152,32 @@ SELECT e.seq, e.sender, e.reported_on, s.transaction_control, s.file_name, s.con
     CASE WHEN count(DISTINCT e.dispenser) = 1 THEN max(e.dispenser) ELSE '' END AS dispenser
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
     LEFT JOIN dispenser_numbers AS n ON n.number = e.dispenser LEFT JOIN dispensers AS d ON d.dispenser = n.dispenser
-WHERE e.corrected_at IS NULL AND e.reported_on >= :reported_from AND e.reported_on <= :reported_to
+WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.reported_on >= :reported_from AND e.reported_on <= :reported_to
   AND (e.reported_on > :after_day OR (e.reported_on = :after_day AND e.seq > :after_seq))
   AND (:also_foreign = 1 OR d.submitters IS NULL OR jsonb_exists(CAST(d.submitters AS jsonb), e.sender))
 GROUP BY e.reported_on, e.seq, e.sender, s.transaction_control, s.file_name, s.contact
 ORDER BY e.reported_on, e.seq LIMIT :most
 
+-- name: unreported
+-- Rules 42 and 47: The open errors of failed files and missing days, page by page. A single record has no submission. Nobody is
+-- asked for the missing days of a closed dispenser whose reminders were stopped.
+SELECT e.no, e.seq, e.sender, e.dispenser, e.problem, e.reported_on, 1 AS errors, coalesce(s.contact, '') AS contact,
+    coalesce(s.transaction_control, '') AS transaction_control, coalesce(s.file_name, '') AS file_name
+FROM open_errors AS e LEFT JOIN submissions AS s ON s.seq = e.seq
+    LEFT JOIN dispenser_numbers AS n ON n.number = e.dispenser LEFT JOIN dispensers AS d ON d.dispenser = n.dispenser
+WHERE e.corrected_at IS NULL AND e.problem <> 'records' AND e.no > :after
+  AND e.reported_on >= :reported_from AND e.reported_on <= :reported_to
+  AND (e.problem <> 'missing_days' OR d.closed_on IS NULL OR d.stops_reminders = 0)
+ORDER BY e.no LIMIT :most
+
 -- name: open_of sqlite
 -- The records of some messages that need a correction.
 SELECT seq, prescription_number, filled_on FROM open_errors
-WHERE corrected_at IS NULL AND seq IN (SELECT value FROM json_each(:seqs))
+WHERE corrected_at IS NULL AND problem = 'records' AND seq IN (SELECT value FROM json_each(:seqs))
 
 -- name: open_of postgres
 SELECT seq, prescription_number, filled_on FROM open_errors
-WHERE corrected_at IS NULL AND seq IN (SELECT value::bigint FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)))
+WHERE corrected_at IS NULL AND problem = 'records' AND seq IN (SELECT value::bigint FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)))
 
 -- name: reports_of sqlite
 SELECT seq, report FROM submissions WHERE seq IN (SELECT value FROM json_each(:seqs)) ORDER BY seq
@@ -200,6 +214,10 @@ WHERE dispenser = :dispenser AND sender = :sender AND corrected_at IS NULL AND c
 -- name: close_errors
 UPDATE open_errors SET corrected_at = :closed_at WHERE seq = :seq AND dispenser = :dispenser AND corrected_at IS NULL
 
+-- name: close_problem
+UPDATE open_errors SET corrected_at = :closed_at
+WHERE seq = :seq AND dispenser = :dispenser AND problem = :problem AND corrected_at IS NULL
+
 -- name: insert_closing
 INSERT INTO error_closings (seq, dispenser, errors, administrator, reason, closed_at)
 VALUES (:seq, :dispenser, :errors, :administrator, :reason, :closed_at)
@@ -207,7 +225,8 @@ VALUES (:seq, :dispenser, :errors, :administrator, :reason, :closed_at)
 -- name: listed
 -- Submissions without their reports, newest first. An empty parameter selects all.
 SELECT no, sender, transaction_control, status, verdict, version, file_name, body_bytes, received_at, seq,
-    (SELECT count(*) FROM open_errors AS e WHERE e.seq = submissions.seq AND e.corrected_at IS NULL) AS open_errors
+    (SELECT count(*) FROM open_errors AS e
+        WHERE e.seq = submissions.seq AND e.corrected_at IS NULL AND e.problem <> 'missing_days') AS open_errors
 FROM submissions
 WHERE no < :before AND (:sender = '' OR sender = :sender) AND (:status = '' OR status = :status)
     AND (:verdict = '' OR verdict = :verdict OR (:verdict = 'accepted' AND verdict = 'partly_accepted'))
@@ -215,5 +234,20 @@ ORDER BY no DESC LIMIT :most
 
 -- name: one
 SELECT no, sender, transaction_control, status, verdict, version, file_name, body_bytes, report, created_at, received_at, seq,
-    (SELECT count(*) FROM open_errors AS e WHERE e.seq = submissions.seq AND e.corrected_at IS NULL) AS open_errors
+    (SELECT count(*) FROM open_errors AS e
+        WHERE e.seq = submissions.seq AND e.corrected_at IS NULL AND e.problem <> 'missing_days') AS open_errors
 FROM submissions WHERE no = :no
+
+-- name: record_times sqlite
+-- The stored records of these prescriptions, active or voided, each with the time of its last version. Each item of the JSON
+-- list has the dispenser and the prescription number.
+SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
+    max(d.said_at, d.confirmed_at) AS said_at
+FROM json_each(:prescriptions) AS asked CROSS JOIN dispensations AS d
+WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1
+
+-- name: record_times postgres
+SELECT d.dispenser, d.prescription_number, d.filled_on, d.fill_number, d.quantity, d.partial_fill,
+    greatest(d.said_at, d.confirmed_at) AS said_at
+FROM jsonb_array_elements(CAST(:prescriptions AS jsonb)) AS asked(value) JOIN dispensations AS d
+  ON d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1

@@ -122,6 +122,7 @@ def _ends(tables: Tables, month: Month) -> list[Check]:
     zeros: dict[str, list[Days]] = defaultdict(list)
     for row in tables["zero_reports"]:
         zeros[row["dispenser"]].append((date.fromisoformat(row["period_from"]), date.fromisoformat(row["period_to"])))
+    open_errors = [row for row in tables["open_errors"] if not row["corrected_at"]]
     queries = {"granted": len(tables["patient_queries"]), "turned away": len(tables["refused_queries"])}
     return [
         compared(
@@ -171,7 +172,12 @@ def _ends(tables: Tables, month: Month) -> list[Check]:
         compared(
             "rule 47", "records with errors that are not corrected yet",
             dict(Counter(one.line.prescription for one in parts.reporting.errors if not one.is_corrected)),
-            dict(Counter(row["prescription_number"] for row in tables["open_errors"] if not row["corrected_at"])),
+            dict(Counter(row["prescription_number"] for row in open_errors if row["problem"] == "records")),
+        ),
+        compared(
+            "rule 47", "failed files and skipped days that are still followed up",
+            dict(Counter(problem.dispenser for problem in parts.reporting.unreported)),
+            dict(Counter(row["dispenser"] for row in open_errors if row["problem"] != "records")),
         ),
         compared(
             "rule 24", "queries: granted or refused",

@@ -55,10 +55,11 @@ def _records(of: Parts, today: date) -> dict[str, int]:
         one.submission for one in reporting.errors
         if not one.is_corrected and 7 < (today - one.reported_on).days <= 38
     }  # fmt: skip
+    unreported = [problem for problem in reporting.unreported if (today - problem.reported_on).days > 7]
     recent = [line for line in reporting.current_records() if today - timedelta(days=30) <= line.written_on <= today]
     return {
         "Missing reports": sum(one.days_overdue(today) > 5 for one in reporting.dispensers.values()),
-        "Files with uncorrected records": len(late),
+        "Files with uncorrected records": len(late) + len(unreported),
         "New alerts about patients": sum(reviewing.posted_on[one] == today - DAY for one in reviewing.alerts),
         "Refused patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
         "Prescriptions without a patient review": len(reviewing.missed(recent)),

@@ -60,6 +60,24 @@ class Dispenser:
         """Return whether an exemption covers the day (rule 43)."""
         return any(begins <= day and (to is None or day <= to) for begins, to in self.exempt)
 
+    def owed_days(self, days: set[date]) -> set[date]:
+        """Return those days that need a submission: business days, or for a veterinarian whole weeks (rules 41 and 42)."""
+        days = {day for day in days if not self.is_excused(day)}
+        if self.kind == "veterinarian":
+            return days if len(days) >= 7 else set()
+        return set(filter(is_business_day, days))
+
+    def is_excused(self, day: date) -> bool:
+        """Return whether a zero report, an exemption or the closing covers the day."""
+        is_after_closing = self.closes_on is not None and day > self.closes_on
+        return is_after_closing or self.is_exempt(day) or any(first <= day <= last for first, last in self.zeros)
+
+    def is_any_overdue(self, owed: set[date], today: date) -> bool:
+        """Return whether the deadline of the first of these owed days has passed."""
+        if not owed:
+            return False
+        return today > (min(owed) + 6 * DAY if self.kind == "veterinarian" else business_day_after(min(owed)))
+
     def has_closed(self, today: date) -> bool:
         return self.closes_on is not None and self.closes_on <= today
 
@@ -87,6 +105,21 @@ class OpenError:
 
 
 @dataclass(slots=True)
+class Unreported:
+    """A failed file or skipped overdue days, until the missing content arrives (rules 42 and 47)."""
+
+    sender: str
+    dispenser: str
+    reported_on: date
+    days: set[date] | None = None
+    """The days that are still missing, or None for a failed file. The story never replaces a failed file."""
+
+
+def _days_between(first: date, last: date) -> set[date]:
+    return {first + DAY * number for number in range((last - first).days + 1)}
+
+
+@dataclass(slots=True)
 class Reporting:
     book: Book
     dispensers: dict[str, Dispenser] = field(default_factory=dict)
@@ -100,6 +133,7 @@ class Reporting:
     voided: set[tuple[str, str]] = field(default_factory=set)
     """Transactions that their senders withdrew as a whole."""
     errors: list[OpenError] = field(default_factory=list)
+    unreported: list[Unreported] = field(default_factory=list)
     number: int = 0
 
     def registered(self, at: datetime, message: DispenserRegistered) -> str:
@@ -124,6 +158,7 @@ class Reporting:
         match message:
             case DispenserExemptionDeclared():
                 known.exempt.append((message.from_on, message.to_on))
+                self._fill_gaps(message.dispenser, _days_between(message.from_on, message.to_on or local_day(at)))
             case DispenserExemptionEnded():
                 ended = message.ended_on
                 if not any(to is None or to > ended for _, to in known.exempt):
@@ -142,19 +177,24 @@ class Reporting:
         self.number += 1
         place = (sent.sender, handed.transaction)
         if handed.is_broken:
-            self._report(sent, "submission.failed")
+            self._fail(sent, handed)
             return "refused"
         if place in self.used and not handed.voids_transaction:
             # F11: sent again it changes nothing, and the report was told; another one under its number is told of.
             first = self.transactions[place]
             if (handed.lines, handed.zero) != (first.lines, first.zero):
-                self._report(sent, "submission.failed")
+                self._fail(sent, handed)
                 return "refused"
             return "done"
         if handed.voids_transaction:
             self._void_transaction(sent, place)
             return "done"
         return self._take_effect(sent, handed, place)
+
+    def _fail(self, sent: SentMessage, handed: Submission) -> None:
+        """Report a failed file, and follow up on it (rules 46 and 47)."""
+        self._report(sent, "submission.failed")
+        self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at)))
 
     def _take_effect(self, sent: SentMessage, handed: Submission, place: tuple[str, str]) -> str:
         if self._is_barred(
@@ -167,9 +207,10 @@ class Reporting:
             self.used.add(place)
             known = self.dispensers[handed.dispenser]
             if known.kind == "veterinarian":
-                self._cover(sent.at, handed)
+                self._cover(sent, handed)
             else:
                 known.zeros.append(handed.zero)
+                self._fill_gaps(handed.dispenser, _days_between(*handed.zero))
             self._report(sent, "submission.zero_report", handed.dispenser)
             return "done"
         self._take(sent, handed)
@@ -197,7 +238,7 @@ class Reporting:
         if not line.is_good or self._is_barred(sent.sender, sent.handed.dispenser):
             return "refused"
         self._store(line)
-        self._cover(sent.at, sent.handed)
+        self._cover(sent, sent.handed)
         self._correct([line])
         return "done"
 
@@ -205,7 +246,7 @@ class Reporting:
         good = [line for line in handed.lines if line.is_good]
         for line in good:
             self._store(line)
-        self._cover(sent.at, handed)
+        self._cover(sent, handed)
         self._correct(good)
         self._keep_errors(sent, [line for line in handed.lines if not line.is_good])
 
@@ -228,12 +269,35 @@ class Reporting:
         for line in lines:
             self.records[line.key] = ("voided", line)
 
-    def _cover(self, at: datetime, handed: Submission) -> None:
-        """Move the last reported day. For a veterinarian it is the day of the report itself (rules 41 and 42)."""
-        known, made_on = self.dispensers[handed.dispenser], local_day(min(handed.made_at, at))
-        reminded_of = [line.filled_on for line in handed.lines if line.is_good]
-        reached = made_on if known.kind == "veterinarian" else max([made_on - DAY, *reminded_of])
-        known.covered_to = max(known.covered_to, reached)
+    def _cover(self, sent: SentMessage, handed: Submission) -> None:
+        """Move the last reported day, and note the overdue days that the submission skips (rules 41 and 42)."""
+        dispenser = self.dispensers[handed.dispenser]
+        made_on = local_day(min(handed.made_at, sent.at))
+        implied_to = made_on if dispenser.kind == "veterinarian" else made_on - DAY
+        days = {line.filled_on for line in handed.lines if line.is_good and line.status == "new"}
+        if handed.zero is not None:
+            days = _days_between(*handed.zero)
+        self._fill_gaps(handed.dispenser, days)
+
+        new_days = {day for day in days if day > dispenser.covered_to}
+        if not new_days:
+            is_routine = bool(handed.transaction or days)
+            if is_routine and (dispenser.due_on(made_on) >= made_on or dispenser.is_exempt(made_on)):
+                dispenser.covered_to = max(dispenser.covered_to, implied_to)
+            return
+        skipped = dispenser.owed_days(_days_between(dispenser.covered_to + DAY, min(new_days) - DAY))
+        if dispenser.is_any_overdue(skipped, made_on):
+            self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at), skipped))
+        dispenser.covered_to = max(new_days)
+        if not dispenser.is_any_overdue(dispenser.owed_days(_days_between(max(new_days) + DAY, made_on)), made_on):
+            dispenser.covered_to = max(dispenser.covered_to, implied_to)
+
+    def _fill_gaps(self, dispenser: str, days: set[date]) -> None:
+        """Remove reported days from the dispenser's gaps, from the first to the last inside each gap (rule 42)."""
+        for problem in self.unreported:
+            if problem.dispenser == dispenser and problem.days and (inside := problem.days & days):
+                problem.days -= _days_between(min(inside), max(inside))
+        self.unreported = [problem for problem in self.unreported if problem.days != set()]
 
     def _correct(self, good: Iterable[Line]) -> None:
         """Correct errors with a good record of the same dispenser, prescription and day (rule 47)."""
@@ -283,7 +347,13 @@ class Reporting:
             and 1 <= (today - error.reported_on).days <= 7
             and not self._is_barred(error.sender, error.line.dispenser)
         }
-        for address in {address for one in waiting for address in self._addresses(*one)}:
+        addresses = {address for one in waiting for address in self._addresses(*one)}
+        for problem in self.unreported:
+            if 1 <= (today - problem.reported_on).days <= 7:
+                addresses.update(self._addresses(problem.sender, problem.dispenser))
+                if problem.days is not None:
+                    addresses.add(self.dispensers[problem.dispenser].contact)
+        for address in addresses:
             self.book.expect(at, "submission.error_reminder", address)
 
     def overdue(self, at: datetime) -> None:

@@ -1,16 +1,17 @@
-"""Administrators close open errors that will get no correction, and say why."""
+"""Administrators close open errors that will get no correction, or record that nothing was dispensed."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
-from handlers.program.dates import counted
+from handlers.program.dates import counted, describe_periods
 from messages.dispenser import DispenserErrorsClosed
 from messages.errors import Invalid
-from messages.lists.dispensers import ListedDispenser, UncorrectedFile
+from messages.lists.dispensers import ListedDispenser, ListedGap, UncorrectedFile
 from workers.portal import wording
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
@@ -33,12 +34,54 @@ async def errors_of_pharmacy(visit: Visit) -> Response:
     return await _close(visit, search=visit.path["number"])
 
 
+@page("/admin/pharmacies/{number}/nothing-dispensed", "administer")
+async def nothing_dispensed(visit: Visit) -> Response:
+    """Record that a pharmacy dispensed nothing on the days that it skipped."""
+    pharmacy = await visit.read_one("dispensers", ListedDispenser, visit.path["number"])
+    home = f"/admin/pharmacies/{pharmacy.number}"
+    if not pharmacy.gaps:
+        return visit.redirect(home, "This pharmacy has no skipped days.")
+    gaps_by_error: dict[str, list[ListedGap]] = defaultdict(list)
+    for gap in pharmacy.gaps:
+        gaps_by_error[f"{gap.file} {gap.number}"].append(gap)
+    form = Form(
+        visit,
+        Choice(
+            "errors",
+            "Days on which nothing was dispensed",
+            options={key: _describe_gaps(gaps) for key, gaps in gaps_by_error.items()},
+            is_multiple=True,
+            errors={"missing": "Choose the days."},
+        ),
+        Text(
+            "reason",
+            "Who confirmed this?",
+            hint="Say whom you called and what they said. Do not name a patient.",
+            rows=3,
+            errors={"missing": "Say who confirmed that nothing was dispensed."},
+        ),
+        button="Record that nothing was dispensed",
+        initial={"errors": list(gaps_by_error)} if len(gaps_by_error) == 1 else {},
+        is_dangerous=True,
+    )
+    chosen = [gaps_by_error[key][0].model_dump(include={"file", "number"}) for key in form.values.get("errors") or ()]
+    if await form.send(DispenserErrorsClosed, errors=chosen, nothing_dispensed=True):
+        return visit.redirect(home, "We recorded that nothing was dispensed on those days.")
+    return visit.render(
+        "dispensers/nothing_dispensed.html",
+        "Record that nothing was dispensed",
+        form=form,
+        pharmacy=pharmacy,
+        back=(pharmacy.name, home),
+    )
+
+
 async def _close(visit: Visit, **which: str) -> Response:
     try:
         found = await visit.read_list("uncorrected_files", **which)
     except Invalid:
         raise HTTPException(404) from None
-    files = {f"{item.file} {item.number}": item for item in found.items if isinstance(item, UncorrectedFile)}
+    files = {_make_key(item): item for item in found.items if isinstance(item, UncorrectedFile)}
     form = Form(
         visit,
         Choice(
@@ -62,7 +105,7 @@ async def _close(visit: Visit, **which: str) -> Response:
     )
     if not files:
         return visit.redirect("/admin/today", "These records are corrected or closed. Nothing is left to do.")
-    chosen = [{"file": files[key].file, "number": files[key].number} for key in form.values.get("errors") or ()]
+    chosen = [files[key].model_dump(include={"file", "number", "problem"}) for key in form.values.get("errors") or ()]
     if await form.send(DispenserErrorsClosed, errors=chosen):
         return visit.redirect("/admin/today", "The errors are closed. Nobody is reminded of them any more.")
     return visit.render(
@@ -82,11 +125,27 @@ async def _only_pharmacy(visit: Visit, files: Sequence[UncorrectedFile]) -> List
     return await visit.read_one("dispensers", ListedDispenser, files[0].dispenser)
 
 
+def _make_key(file: UncorrectedFile) -> str:
+    key = f"{file.file} {file.number}"
+    return key if file.problem == "records" else f"{key} {file.problem}"
+
+
+def _describe_gaps(gaps: Sequence[ListedGap]) -> str:
+    return describe_periods((gap.missing_from, gap.missing_to) for gap in gaps)
+
+
 def _label(file: UncorrectedFile) -> str:
     whose = file.name or (f"the number {file.number}" if file.number else "a pharmacy without a valid number")
+    if file.problem == "missing_days":
+        return f"Missing days of {whose}: {_describe_gaps(file.gaps)}"
+    if file.problem == "failed_file":
+        return f"Failed file of {file.name or 'an unknown pharmacy'}"
     return f"{counted(file.errors, 'record')} of {whose}"
 
 
 def _hint(file: UncorrectedFile) -> str:
-    sent = f"File {file.file_name or file.transaction} from {file.sender}, open since {wording.day(file.reported_on)}."
+    if file.problem == "missing_days":
+        return f"Open since {wording.day(file.reported_on)}."
+    name = file.file_name or file.transaction or "without a name"
+    sent = f"File {name} from {file.sender}, open since {wording.day(file.reported_on)}."
     return " ".join([sent, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])

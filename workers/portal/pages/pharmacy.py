@@ -50,6 +50,8 @@ class Correction:
     pharmacy: str = ""
     answers: Mapping[str, str] | None = None
     """What an open error fills in on the form for one fill."""
+    heading: str = ""
+    """What to call it, if it is not about a prescription."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,6 +188,8 @@ def _correction(prescription: str, filled_on: str, faults: Sequence[ReportedFaul
 def _waiting(error: OpenError, names: dict[str, str]) -> Correction:
     """Describe an open error. A report explains only its first errors, so the others get the general text of their checks."""
     pharmacy = names.get(error.dispenser, error.dispenser) if names else ""
+    if error.problem == "failed_file":
+        return _describe_failed_file(error, pharmacy)
     answers = answers_of_error(error)
     if faults := [ReportedFault.model_validate(fault) for fault in error.faults]:
         correction = _correction(error.prescription_number, error.filled_on, faults, pharmacy)
@@ -193,6 +197,13 @@ def _waiting(error: OpenError, names: dict[str, str]) -> Correction:
     advice = [problems()[check].cause for check in error.checks if check in problems()]
     advice.append("Send this prescription again in a smaller file to see which field is wrong.")
     return Correction(error.prescription_number, _day(error.filled_on), advice, pharmacy=pharmacy, answers=answers)
+
+
+def _describe_failed_file(error: OpenError, pharmacy: str) -> Correction:
+    faults = [ReportedFault.model_validate(fault) for fault in error.faults]
+    correction = _correction("", "", faults, pharmacy)
+    name = error.file_name or error.transaction
+    return replace(correction, heading=f"The whole file {name} failed on {wording.day(error.reported_on)}")
 
 
 def _day(text: str) -> str:

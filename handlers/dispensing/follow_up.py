@@ -1,0 +1,157 @@
+"""Update deadlines and open errors after a file or a list of records is stored (rules 42, 47)."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from datetime import date
+
+from handlers.context import AnyContext
+from handlers.dispensing.apply_checks import CheckedSubmission
+from handlers.dispensing.coverage import ReportedDays
+from handlers.dispensing.failed_files import Arrival, close_replaced_files, open_failed_file
+from handlers.dispensing.gaps import DispenserSubmission, record_coverage
+from handlers.dispensing.parsing import ReadSubmission
+from handlers.dispensing.register_checks import Source
+from messages.dispensation import DispensationFileUploaded
+from store.contract import as_moment
+from store.dispensing import submissions
+from store.dispensing.dispensers import Dispenser, Period
+from store.dispensing.submissions import EarlierSubmission, OpenError
+
+
+async def update_deadlines(
+    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission
+) -> None:
+    """Record which days each pharmacy has reported now. Failed files, tests and voids of a transaction cover none."""
+    if read.report.form not in ("records", "zero_report"):
+        return
+    dispensed_on: dict[int, set[date]] = defaultdict(set)
+    for run in read.runs:
+        if run.status == "new":
+            days = {detail.dispensed_on for detail in run.details}
+            dispensed_on[run.pharmacy].update(map(date.fromisoformat, days))
+    zero_periods: dict[int, list[Period]] = defaultdict(list)
+    for zero in read.zero_reports:
+        zero_periods[zero.pharmacy].append((date.fromisoformat(zero.begins_on), date.fromisoformat(zero.ends_on)))
+
+    made_on = context.policy.local_date(as_moment(read.created_at))
+    is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
+    reported_by_dispenser = []
+    for dispenser, places in _group_blocks_by_dispenser(read, sources).items():
+        has_records = any(checked.report.pharmacies[place].total for place in places)
+        periods = tuple(period for place in places for period in zero_periods[place])
+        if not (has_records or periods):
+            continue
+        reported = ReportedDays(
+            made_on=made_on,
+            dispensed_on=frozenset(day for place in places for day in dispensed_on[place]),
+            zero_periods=periods,
+            is_routine=not is_from_form and (has_records or dispenser.kind == "veterinarian"),
+        )
+        reported_by_dispenser.append(DispenserSubmission(context, dispenser, reported))
+    await record_coverage(reported_by_dispenser)
+
+
+def _group_blocks_by_dispenser(read: ReadSubmission, sources: Sequence[Source]) -> dict[Dispenser, list[int]]:
+    """Return the places of each registered dispenser in the submission, without those of other senders (rule 61)."""
+    places = defaultdict(list)
+    for place, source in enumerate(sources):
+        is_rejected = source.finding is not None and read.rules.severity(source.finding.check) == "error"
+        if source.known is not None and not is_rejected:
+            places[source.known].append(place)
+    return places
+
+
+async def update_open_errors(
+    context: AnyContext,
+    read: ReadSubmission,
+    sources: Sequence[Source],
+    checked: CheckedSubmission,
+    *,
+    contact: str,
+    earlier: EarlierSubmission | None,
+) -> None:
+    """Close the errors that this submission corrects, and open its own.
+
+    ``earlier`` is the submission that had its transaction number before, if any.
+    """
+    if read.report.form == "failed":
+        if not _is_damaged_copy(read, earlier):
+            await open_failed_file(context, read, contact)
+        return
+    if read.report.form == "test":
+        return
+    sender = context.envelope.sender
+    numbers = {pharmacy.dispenser for pharmacy in read.pharmacies}
+    for source in sources:
+        if source.known is not None:
+            numbers.update(source.known.numbers)
+
+    problems = await submissions.load_open_problems(context.tx, numbers, [sender])
+    if "records" in problems:
+        keys = [(sender, *submissions.correction_key(content)) for run in checked.runs for content in run.contents]
+        await submissions.close_corrected(context.tx, keys, now=context.now, seq=context.seq)
+    if "failed_file" in problems:
+        arrivals = _list_arrivals(sender, read, sources, checked)
+        await close_replaced_files(context, arrivals, transaction_control=read.control_number, contact=contact)
+
+    errors = await _drop_corrected_errors(context, checked.errors, numbers, created_at=read.created_at)
+    await submissions.store_errors(
+        context.tx, errors, sender=sender, reported_on=context.today, now=context.now, seq=context.seq
+    )
+
+
+def _is_damaged_copy(read: ReadSubmission, earlier: EarlierSubmission | None) -> bool:
+    """Return whether a file with a broken structure has the number and creation time of one that took effect."""
+    if earlier is None or not earlier.is_used or read.report.form != "failed":
+        return False
+    is_readable = any(fault.check == "F11" for fault in read.report.faults)
+    return not is_readable and read.created_at == earlier.created_at
+
+
+def _list_arrivals(
+    sender: str, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission
+) -> list[Arrival]:
+    """Return what the submission delivers for each pharmacy for which the sender may report."""
+    rejected_records: dict[str, set[tuple[str, str]]] = defaultdict(set)
+    for error in checked.errors:
+        rejected_records[error.dispenser].add((error.prescription_number, error.filled_on))
+
+    arrivals = {}
+    for pharmacy, source in zip(read.pharmacies, sources, strict=True):
+        if not (source.is_foreign and pharmacy.index in checked.barred):
+            numbers = source.known.numbers if source.known else (pharmacy.dispenser,)
+            records = rejected_records[pharmacy.dispenser] | rejected_records[""]
+            arrivals[pharmacy.index] = Arrival(sender, numbers, records)
+    for run in checked.runs:
+        arrivals[run.pharmacy].records.update(
+            (content.prescription_number, content.filled_on) for content in run.contents
+        )
+    for zero in read.zero_reports:
+        if zero.pharmacy not in checked.barred:
+            arrivals[zero.pharmacy].zero_periods.append((zero.begins_on, zero.ends_on))
+    return list(arrivals.values())
+
+
+async def _drop_corrected_errors(
+    context: AnyContext, errors: Sequence[OpenError], numbers: Collection[str], *, created_at: str
+) -> Sequence[OpenError]:
+    """Leave out the errors whose correction was created later, but arrived first.
+
+    ``numbers`` are those of the submission's pharmacies. They stand in where an error has no valid number of its own.
+    """
+    if not errors:
+        return errors
+    prescriptions = set()
+    for error in errors:
+        for number in [error.dispenser] if error.dispenser else numbers:
+            prescriptions.add((number, error.prescription_number))
+    stored_times = await submissions.load_record_times(context.tx, prescriptions)
+
+    newer_records = defaultdict(list)
+    for (dispenser, prescription_number, filled_on, fill_number, _, partial_fill), said_at in stored_times.items():
+        if said_at > created_at:
+            key = [str(value) for value in (dispenser, prescription_number, filled_on, fill_number, partial_fill)]
+            newer_records[prescription_number].append(key)
+    return [error for error in errors if not any(map(error.is_corrected_by, newer_records[error.prescription_number]))]

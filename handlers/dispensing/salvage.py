@@ -1,0 +1,97 @@
+"""Read what can be read from a failed file, so that its replacement can be recognized (rule 47). No fill is stored from it."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain, islice
+from typing import Final
+
+from messages.asap.faults import Finding
+from messages.asap.frame import open_frame
+from messages.asap.severities import CheckRules
+from messages.asap.values import NUMBER_MAX, iso_date
+from messages.errors import Malformed
+from messages.files.archives import ArchiveLimits, only_file_of
+from messages.files.text import without_utf_16
+from store.dispensing.failed_files import AwaitedRecord
+
+_ZERO_REPORT_PERIOD: Final = re.compile(r"#[0-9]{8}#-#([0-9]{8})#")
+_FIELDS_READ: Final = 8
+"""PAT08 is the last field that is needed of any segment."""
+_NUMBER_CHARS_MAX: Final = 20
+"""A pharmacy's number has at most ten characters, so a much longer text cannot be in the register."""
+
+
+@dataclass(frozen=True, slots=True)
+class SalvagedPharmacy:
+    """A pharmacy that a failed file names."""
+
+    numbers: tuple[str, ...]
+    """Its DEA, NPI and NCPDP numbers, each possibly empty."""
+    records: Sequence[AwaitedRecord]
+    """Its readable records and zero reports."""
+
+
+@dataclass(frozen=True, slots=True)
+class SalvagedFile:
+    """The readable content of a failed file."""
+
+    digest: str
+    """A hash of the file's content."""
+    pharmacies: Sequence[SalvagedPharmacy] = ()
+    """The pharmacies in the order of the file."""
+    is_test: bool = False
+    """Whether its header marks it as a test, which needs no follow-up."""
+
+
+def salvage_file(body: bytes, rules: CheckRules, *, is_test: bool) -> SalvagedFile:
+    """Read the pharmacies and records of a file without checking its structure."""
+    records_by_pharmacy: dict[tuple[str, ...], list[AwaitedRecord]] = {}
+    records: list[AwaitedRecord] = []
+    period_ends_on = ""
+    is_zero_report = False
+    for fields in _read_segments(body, rules):
+        if fields[0] == "IS":
+            period = _ZERO_REPORT_PERIOD.match(fields[3])
+            period_ends_on = iso_date(period[1]) if period else ""
+        elif fields[0] == "PHA":
+            records = records_by_pharmacy.setdefault(_read_numbers(fields), [])
+        elif fields[0] == "PAT":
+            is_zero_report = (fields[7].upper(), fields[8].upper()) == ("REPORT", "ZERO")
+        elif fields[0] == "DSP" and (record := _read_record(fields, is_zero_report, period_ends_on)):
+            records.append(record)
+    pharmacies = [SalvagedPharmacy(numbers, records) for numbers, records in records_by_pharmacy.items()]
+    return SalvagedFile(hashlib.sha256(body).hexdigest(), pharmacies, is_test)
+
+
+def _read_segments(body: bytes, rules: CheckRules) -> Iterator[list[str]]:
+    """Yield the first fields of each terminated segment, within the limits of a valid file."""
+    if len(body) > rules.body_bytes_max:
+        return
+    try:
+        frame = open_frame(without_utf_16(only_file_of(body, ArchiveLimits(rules.body_bytes_max))))
+    except Malformed:
+        return
+    if isinstance(frame, Finding):
+        return
+    for segment in islice(chain.from_iterable(frame.windows()), rules.segments_max):
+        fields = [text.strip() for text in segment.split(frame.separator, _FIELDS_READ + 1)]
+        yield fields + [""] * _FIELDS_READ
+
+
+def _read_numbers(pha: Sequence[str]) -> tuple[str, ...]:
+    return tuple(number[:_NUMBER_CHARS_MAX] for number in (pha[3].upper(), pha[1], pha[2]))
+
+
+def _read_record(dsp: Sequence[str], is_zero_report: bool, period_ends_on: str) -> AwaitedRecord | None:
+    prescription_number = dsp[2]
+    filled_on = iso_date(dsp[5])
+    if is_zero_report:
+        last_day = period_ends_on or filled_on
+        return AwaitedRecord("", last_day) if last_day else None
+    if filled_on and prescription_number.isprintable() and 0 < len(prescription_number) <= NUMBER_MAX:
+        return AwaitedRecord(prescription_number, filled_on)
+    return None
