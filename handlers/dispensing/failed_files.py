@@ -91,12 +91,17 @@ async def close_replaced_files(
         arrived = _find_arrived_records(failed_file, arrivals)
         awaited = failed_file.awaited_records - arrived
         is_sent_again = _has_number(failed_file, context.envelope.sender, contact, transaction_control)
-        if "F11" in failed_file.checks.split():  # Its number belongs to another transaction.
-            is_sent_again = False
-        if is_sent_again or (arrived and not awaited):
+        if (is_sent_again and not _reused_number(failed_file)) or (arrived and not awaited):
             await failed_files.close(context.tx, failed_file, now=context.now)
         elif arrived:
             await failed_files.set_awaited(context.tx, failed_file, awaited)
+
+
+async def close_damaged_copies(context: AnyContext, read: ReadSubmission, contact: str) -> None:
+    """Close the errors of failed copies of an accepted file, now that an intact copy has come again."""
+    for failed_file in await _load_under_number(context, read, contact):
+        if not _reused_number(failed_file):
+            await failed_files.close(context.tx, failed_file, now=context.now)
 
 
 def merge_failed_files(errors: Iterable[UncorrectedSubmission]) -> list[UncorrectedSubmission]:
@@ -122,6 +127,11 @@ def _find_arrived_records(failed_file: FailedFile, arrivals: Iterable[Arrival]) 
         if is_own:
             arrived.update(filter(arrival.includes, failed_file.awaited_records))
     return arrived
+
+
+def _reused_number(failed_file: FailedFile) -> bool:
+    """Return whether a file failed because its transaction number belongs to another file."""
+    return "F11" in failed_file.checks.split()
 
 
 def _has_number(failed_file: FailedFile, sender: str, contact: str, transaction_control: str) -> bool:

@@ -68,7 +68,7 @@ def salvage_file(body: bytes, rules: CheckRules, *, is_test: bool) -> SalvagedFi
 
 
 def _read_segments(body: bytes, rules: CheckRules) -> Iterator[list[str]]:
-    """Yield the first fields of each terminated segment, within the limits of a valid file."""
+    """Yield the first fields of each segment, within the limits of a valid file."""
     if len(body) > rules.body_bytes_max:
         return
     try:
@@ -77,7 +77,9 @@ def _read_segments(body: bytes, rules: CheckRules) -> Iterator[list[str]]:
         return
     if isinstance(frame, Finding):
         return
-    for segment in islice(chain.from_iterable(frame.windows()), rules.segments_max):
+    terminated = islice(chain.from_iterable(frame.windows()), rules.segments_max)
+    unterminated = frame.tail.rpartition(frame.separator)[0]  # Its last field may be cut short.
+    for segment in chain(terminated, [unterminated]):
         fields = [text.strip() for text in segment.split(frame.separator, _FIELDS_READ + 1)]
         yield fields + [""] * _FIELDS_READ
 

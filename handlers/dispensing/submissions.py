@@ -13,6 +13,7 @@ from pydantic import JsonValue
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.differing import differing
+from handlers.dispensing.failed_files import close_damaged_copies
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
 from handlers.dispensing.json_records import read_list
 from handlers.dispensing.parsing import ReadSubmission, read_file
@@ -66,6 +67,7 @@ async def store_submission(
     settled, completes_seq = Settled(), 0
     if before is not None and before.is_used and read.report.form in ("records", "zero_report"):
         if before.is_same(read.content_digest, read.created_at, body_bytes):
+            await close_damaged_copies(context, read, contact)
             settled, completes_seq = Settled.of(read, json.loads(before.report)), before.seq
             if len(settled.places) == len(read.pharmacies):
                 return done_or_refused(settled.report)

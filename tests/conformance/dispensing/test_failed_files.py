@@ -24,8 +24,8 @@ async def month(store):
 
 
 def cut_off(body: bytes) -> bytes:
-    """Return a file without its trailers."""
-    return body[: body.rindex(b"PRE")]
+    """Return a file that ends inside its last DSP segment."""
+    return body[: body.rindex(b"PRE") - 3]
 
 
 async def fail(month, transaction="C1", sender="vendor"):
@@ -152,6 +152,15 @@ async def test_a_failed_upload_is_followed_up_and_an_administrator_can_close_it(
 async def test_a_damaged_copy_of_an_accepted_file_opens_no_error(month):
     await hand_in(month, file("C1", FIRST, SECOND, created_at=month.now), sender="vendor")
     await fail(month)
+    assert await month.open_errors() == []
+
+
+async def test_an_intact_copy_closes_the_error_of_a_later_export_under_the_same_number(month):
+    await hand_in(month, file("C1", FIRST, SECOND, created_at=month.now), sender="vendor")
+    month.go_to(3)
+    await fail(month)
+    assert len(await month.open_errors()) == 1
+    await hand_in(month, file("C1", FIRST, SECOND, created_at=month.now), sender="vendor")
     assert await month.open_errors() == []
 
 
