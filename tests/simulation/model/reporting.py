@@ -112,7 +112,9 @@ class Unreported:
     dispenser: str
     reported_on: date
     days: set[date] | None = None
-    """The days that are still missing, or None for a failed file. The story never replaces a failed file."""
+    """The days that are still missing, or None for a failed file."""
+    awaited: set[tuple[str, date]] | None = None
+    """The prescriptions and days of a failed file that have not arrived. None if the story never sends them again."""
 
 
 def _days_between(first: date, last: date) -> set[date]:
@@ -194,7 +196,8 @@ class Reporting:
     def _fail(self, sent: SentMessage, handed: Submission) -> None:
         """Report a failed file, and follow up on it (rules 46 and 47)."""
         self._report(sent, "submission.failed")
-        self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at)))
+        awaited = {(line.prescription, line.filled_on) for line in handed.lines} or None
+        self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at), awaited=awaited))
 
     def _take_effect(self, sent: SentMessage, handed: Submission, place: tuple[str, str]) -> str:
         if self._is_barred(
@@ -306,6 +309,10 @@ class Reporting:
             line = error.line
             if (line.dispenser, line.prescription, line.filled_on) in sent and error.submission != self.number:
                 error.is_corrected = True
+        for problem in self.unreported:
+            if problem.awaited:
+                problem.awaited -= {(number, day) for dispenser, number, day in sent if dispenser == problem.dispenser}
+        self.unreported = [problem for problem in self.unreported if problem.awaited != set()]
 
     def _keep_errors(self, sent: SentMessage, lines: Iterable[Line]) -> None:
         """Keep errors. A repeated one moves to this submission, but keeps its first day (rule 47)."""
