@@ -105,9 +105,14 @@ class Overdue:
         return self.dea or self.npi or self.ncpdp
 
 
-async def overdue(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
-    """Yield all overdue dispensers, page by page."""
-    processed_before = await find_unprocessed_day(tx, today, policy)
+async def overdue(
+    tx: Transaction, today: date, policy: Policy, *, checks_backlog: bool = True
+) -> AsyncIterator[Sequence[Overdue]]:
+    """Yield all overdue dispensers, page by page.
+
+    With ``checks_backlog``, a dispenser is left out while a timely submission may still wait to be processed.
+    """
+    processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
     for kind in get_args(DispenserKind):
         cover = overdue_cover(kind, today, policy)
         async for page in dispensers.overdue(tx, kind, covered_to=cover):

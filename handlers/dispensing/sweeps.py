@@ -139,7 +139,8 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     if not is_business_day(context.today, policy):
         return
     steps = sorted(policy.overdue_notice_days)
-    async for page in overdue(context.tx, context.today, policy):
+    # The scheduler has waited for the backlog already, and `pmp sweep` is meant not to wait.
+    async for page in overdue(context.tx, context.today, policy, checks_backlog=False):
         known = await dispensers.by_number(context.tx, {one.number for one in page}) or {}
         for one in page:
             if one.business_days >= steps[0] and one.number in known:
