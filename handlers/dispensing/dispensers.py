@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import date
 
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.dispensing.gaps import excuse_days
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
 from messages.dispenser import (
@@ -156,6 +158,7 @@ async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]
         to_on=message.to_on,
         seq=context.seq,
     )
+    await excuse_days(context, known, (message.from_on, message.to_on or date.max))
     context.publish("dispenser.exemption_declared", {"dispenser": known.dispenser, "exemption": message.exemption})
     return DONE
 

@@ -11,6 +11,7 @@ from handlers.history import cautions, facts
 from handlers.history.completeness import Completeness, completeness
 from handlers.history.fills import fill_of, is_for_animal
 from handlers.history.indicators import assessment_of, indicators_in, report_policy, thresholds_of
+from handlers.history.missing_days import find_missing_days
 from handlers.history.oversight import posted_alerts, who_looked
 from handlers.history.people import (
     identities_of,
@@ -201,13 +202,14 @@ async def _report_of(
     today = policy.local_date(now)
     prescribers = prescribers_of(found)
     pharmacies = await with_duties(tx, await pharmacies_of(tx, found), policy, today)
+    missing_days = await find_missing_days(tx, pharmacies, request.period)
     numbers = {one.record.key: no for no, one in enumerate(found, start=1)}
     fills = tuple(
         fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical, numbers=numbers)
         for no, one in enumerate(found, start=1)
     )
     doubts = cautions.about_fills(fills, is_pending=known.is_doubtful) + cautions.about_animals(found)
-    doubts += cautions.about_switch(policy.first_day, today)
+    doubts += cautions.about_switch(policy.first_day, today) + missing_days.cautions
     return HistoryReport(
         report_id=request.report_id,
         made_at=now.astimezone(policy.zone),
@@ -225,8 +227,10 @@ async def _report_of(
         fills=fills,
         prescribers=tuple(_without(one, "dea", "npi") if is_patient else one for one in prescribers.values()),
         pharmacies=tuple(
-            _without(one, "reported_to", *(("dea", "npi", "ncpdp") if is_patient else ())) if not is_clinical else one
-            for one in pharmacies.values()
+            _without(one, "reported_to", "resumed_to", *(("dea", "npi", "ncpdp") if is_patient else ()))
+            if not is_clinical
+            else one
+            for one in missing_days.pharmacies.values()
         ),
         notices=_notices(request, doubts),
     )

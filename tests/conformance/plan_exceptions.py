@@ -25,7 +25,7 @@ SMALL_TABLES = {
 OPEN_WORK = {
     "rows leave the index when they are sent, decided or closed": "conduct_cases_unclosed dead_letters_causes "
     "history_requests_waiting outbox_due outbox_due_by_name outbox_leased outbox_wanting registrations_waiting "
-    "ticket_targets_running ticket_targets_speaking tickets_open open_errors_unregistered",
+    "ticket_targets_running ticket_targets_speaking tickets_open open_errors_unregistered open_errors_unreported",
 }
 """Partial indexes that may be read whole."""
 

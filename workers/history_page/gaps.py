@@ -23,11 +23,12 @@ class LatePharmacy:
 
 def late_pharmacies(report: HistoryReport) -> Iterator[LatePharmacy]:
     """Yield the pharmacies that have not reported the last days of the period."""
-    for one in report.pharmacies:
-        if one.reported_to is not None and one.reported_to < report.period.to_on:
-            days = (report.made_on - one.reported_to).days - 1
+    for pharmacy in report.pharmacies:
+        last_reported_on = pharmacy.resumed_to or pharmacy.reported_to  # Skipped days have their own caution.
+        if last_reported_on is not None and last_reported_on < report.period.to_on:
+            days = (report.made_on - last_reported_on).days - 1
             if days >= _LATE_DAYS:
-                yield LatePharmacy(one, days)
+                yield LatePharmacy(pharmacy.model_copy(update={"reported_to": last_reported_on}), days)
 
 
 def similar_to(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Sequence[Similar | ListedPerson]:
