@@ -342,6 +342,7 @@ class OpenError(Shown):
     The first five fields find its correction. They are empty if they were themselves wrong. Then any value fits.
     Each of ``faults`` is a ReportedFault. Only people get ``error_id``, for ``dispenser.error_dismissed``. With ``only``, they
     also get ``stored_fills``: the active records that fit the five fields.
+    If ``problem`` is ``failed_file``, the item stands for a whole file.
     """
 
     dispenser: str
@@ -356,15 +357,17 @@ class OpenError(Shown):
     faults: tuple[dict[str, JsonValue], ...]
     error_id: int | None = None
     stored_fills: tuple[OwnFill, ...] | None = None
+    problem: str = "records"
 
 
 class MissingDays(Shown):
-    """A pharmacy without a report from ``missing_from`` on (rule 42)."""
+    """A pharmacy without a report from ``missing_from`` on (rule 42). It has ``missing_to`` if it reported later days."""
 
     dispenser: str
     name: str
     missing_from: Day
     due_on: Day
+    missing_to: Day | None = None
 
 
 Item = (

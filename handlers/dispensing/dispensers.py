@@ -9,6 +9,7 @@ from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import refuse_own_contact, track_contacts
+from handlers.dispensing.gaps import excuse_days
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
 from messages.dispenser import (
@@ -162,6 +163,9 @@ async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]
         to_on=message.to_on,
         seq=context.seq,
     )
+    if message.exemption == "temporarily_closed" and message.to_on is not None:
+        # Only a closing means that nothing was dispensed. After any other exemption, the fills are still unknown.
+        await excuse_days(context, known, (message.from_on, message.to_on))
     context.publish("dispenser.exemption_declared", {"dispenser": known.dispenser, "exemption": message.exemption})
     return DONE
 

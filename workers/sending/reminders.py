@@ -155,7 +155,7 @@ async def _load_current_facts(
         case "registration.reminder":
             is_true = await is_registration_waiting(tx, owner, key["since"])
         case _:
-            raise NotImplementedError(f"There is no check for {reminder.name}.")
+            raise ValueError(f"{reminder.name} is not a type of reminder.")
     return facts if is_true else None
 
 
