@@ -140,7 +140,7 @@ async def test_exempt_days_are_no_gap(month, is_declared_late):
 
 async def test_a_late_exemption_leaves_the_gap_because_the_fills_are_still_unknown(month):
     await month.send_file(12, fill(11))
-    await month.send(DispenserExemptionDeclared(dispenser=DEA, exemption="waiver", from_on=june(2), to_on=june(9)))
+    await month.send(DispenserExemptionDeclared(dispenser=DEA, exemption="inpatient", from_on=june(2), to_on=june(9)))
     assert await month.missing_days() == [(june(2), june(10))]
 
 
