@@ -92,6 +92,23 @@ async def test_rules_36_37_logins_and_new_passwords(bench: Bench) -> None:
     assert len(await bench.sweep(date(2026, 9, 5))) == 1
 
 
+@pytest.mark.parametrize(
+    ("first_day", "last_day", "is_listed"),
+    [(0, 9, True), (-9, 0, True), (0, 0, True), (1, 9, False), (-9, -1, False)],
+)
+async def test_the_range_of_expiring_passwords_includes_both_ends(bench, first_day, last_day, is_listed):
+    await bench.open_account()
+    account = await bench.store.read(lambda tx: accounts.get(tx, "REG-1"))
+    expires_from = account.password_expires_on + timedelta(days=first_day)
+    expires_to = account.password_expires_on + timedelta(days=last_day)
+
+    async def list_account_ids(tx):
+        pages = accounts.passwords_expiring(tx, expires_from=expires_from, expires_to=expires_to)
+        return [password.account_id async for page in pages for password in page]
+
+    assert await bench.store.read(list_account_ids) == (["REG-1"] if is_listed else [])
+
+
 async def test_rules_22_26_profile_address_and_terms(bench: Bench) -> None:
     await bench.open_account()
     await _done(bench, AccountProfileChanged(account_id="REG-1", job="Chief", employment="ended"))

@@ -107,3 +107,11 @@ async def test_check_f11_a_repeated_transaction_gets_its_report_from_the_store(b
     assert await bench.send(message, sender="gateway") == Done(first)
     other = await hand_in(bench, file("T1", dispensing("1")), sender="other")
     assert counts_above_zero(other) == {"duplicates": 1}
+
+
+async def test_a_late_file_keeps_the_order_inside_a_newer_one(bench):
+    await hand_in(bench, file("T1", dispensing("1"), created_at=FIRST))
+    twice = dispensing("1", "01", DSP10="10"), dispensing("1", "01", DSP10="30")
+    await hand_in(bench, file("T3", *twice, created_at=THIRD))
+    await hand_in(bench, file("T2", dispensing("1", "01", DSP10="20"), created_at=SECOND))
+    assert await kept(bench, STANDING) == [("1", "active", 30)]
