@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+import pytest
 from playwright.async_api import Browser as Chromium
 from playwright.async_api import Page, async_playwright
 
@@ -96,13 +97,18 @@ async def served_console(
 
 
 def chromium() -> dict[str, Any]:
-    """Return how to start the installed Chromium, or an unpacked one with its own libraries and fonts.
+    """Return how to start Chromium's headless shell: the installed one, or an unpacked one with its libraries and fonts.
 
-    Its headless shell shows pages in the same way, and needs a third less time.
+    The shell renders pages like the full Chromium and needs a third less time, so the full Chromium is only a fallback.
     """
-    if installed := shutil.which("chromium-headless-shell") or shutil.which("chromium"):
-        return {"executable_path": installed}
-    folder = unpacked("chromium-headless-shell")
+    if installed_shell := shutil.which("chromium-headless-shell"):
+        return {"executable_path": installed_shell}
+    try:
+        folder = unpacked("chromium-headless-shell")
+    except (pytest.skip.Exception, pytest.fail.Exception):
+        if full_browser := shutil.which("chromium"):
+            return {"executable_path": full_browser}
+        raise
     fonts = folder.with_suffix(".fonts")
     system = '<include ignore_missing="yes">/etc/fonts/fonts.conf</include>'
     fonts.write_text(f"<fontconfig>{system}<dir>{folder}/usr/share/fonts</dir></fontconfig>")

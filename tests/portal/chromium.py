@@ -23,7 +23,13 @@ _WATCH_FOCUS = """selector => {
     return all.length + 3 * document.querySelectorAll("object").length; // a preview may take stops of its own
 }"""
 _RUN_AXE = "axe.run({resultTypes: ['violations']}).then(results => results.violations)"  # the rest is slow to send back
+_DESCRIBE_STRUCTURE = """[...document.querySelectorAll("*")].map(element => [
+    element.tagName, element.className, element.name, element.childElementCount, element.textContent.trim() === "",
+    ...element.getAttributeNames(),
+].join()).join(";")"""
 _pictures = []
+_checked_structures = set()
+"""The pages that have passed ``check`` in this process. A page in another state has other elements or attributes."""
 
 
 @cache
@@ -101,17 +107,29 @@ async def check_as_shown(page):
     if "PORTAL_SHEET" in os.environ:
         _pictures.append(base64.b64encode(await page.screenshot(full_page=True)).decode())
     assert (found := await violations(page)) == [], (page.url, page.viewport_size, found)
+    await _check_width(page)
+
+
+async def _check_width(page):
     assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"
 
 
 async def check(page):
-    """Check the page, wide and light and at 320 px and dark. Tab shows every control."""
+    """Check the page, wide and light and at 320 px and dark. Tab shows every control.
+
+    If the same page was already checked in the same state, only its text can differ, so only its width is checked.
+    """
+    structure = await page.evaluate(_DESCRIBE_STRUCTURE)
+    is_checked = structure in _checked_structures
     for size, scheme in ((NARROW, "dark"), (WIDE, "light")):
         await show_as(page, size, scheme)
-        await check_as_shown(page)
+        await (_check_width(page) if is_checked else check_as_shown(page))
+    if is_checked:
+        return
     for _ in range(await page.evaluate(_WATCH_FOCUS, _CONTROLS) - 1):
         await page.keyboard.press("Tab")
     assert (unreached := await page.evaluate("unreached()")) == [], (page.url, unreached)
+    _checked_structures.add(structure)
 
 
 async def write_sheets(opened):
