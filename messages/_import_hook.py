@@ -6,10 +6,12 @@ This is in the lowest package, so that each of the five can install it. Every pr
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
+from typing import Any
 
 from messages._moved import MOVED
 
@@ -31,15 +33,15 @@ class OldPaths:
     def find_spec(self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
         """Return how to load an old path, or a module that has lost names."""
         if new := self._new_path(name):
-            return ModuleSpec(name, _Alias(new))  # type: ignore[arg-type]
+            return ModuleSpec(name, _MovedModule(new))  # type: ignore[arg-type]
         if name not in self._names and (name not in self._packages or path is None):
             return None
         names = self._names.get(name, {})
         spec = PathFinder.find_spec(name, path)
         if spec is None or spec.origin is None:  # An upgrade may leave a folder with only ``__pycache__``.
-            return ModuleSpec(name, _Gone(names), is_package=name in self._packages)  # type: ignore[arg-type]
+            return ModuleSpec(name, _RemovedModule(names), is_package=name in self._packages)  # type: ignore[arg-type]
         if names:
-            spec.loader = _Living(name, spec.origin, names)
+            spec.loader = _ModuleWithOldNames(name, spec.origin, names)
         return spec
 
     def _new_path(self, name: str) -> str | None:
@@ -52,7 +54,7 @@ class OldPaths:
         return None
 
 
-class _Alias:
+class _MovedModule:
     """Load a moved module."""
 
     def __init__(self, new_path: str) -> None:
@@ -74,44 +76,99 @@ class _Alias:
         return SourceFileLoader(spec.name, spec.origin).get_code(spec.name) if spec and spec.origin else None
 
 
-class _Gone:
+class _RemovedModule:
     """Load a module or package that has no file any more."""
 
     def __init__(self, names: Mapping[str, str]) -> None:
         self._names = names
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
-        return _module_with(spec.name, self._names)
+        return _create_module_with_old_names(spec.name, self._names)
 
     def exec_module(self, _module: ModuleType) -> None:
         """There is no code to run."""
 
 
-class _Living(SourceFileLoader):
-    """Load a module from its file, with the names that have left it."""
+class _ModuleWithOldNames(SourceFileLoader):
+    """Load a module from its file, and add the names, methods and keywords that it had in earlier releases."""
 
-    def __init__(self, name: str, file: str, names: Mapping[str, str]) -> None:
+    def __init__(self, name: str, file: str, rows: Mapping[str, str]) -> None:
         super().__init__(name, file)
-        self._names = names
+        self._rows = rows
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
-        return _module_with(spec.name, self._names)
+        old_names = {name: row for name, row in self._rows.items() if "." not in name}
+        return _create_module_with_old_names(spec.name, old_names)
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        namespace = vars(module)
+        for old_name, row in self._rows.items():
+            class_name, _, old_member = old_name.partition(".")
+            if old_member:
+                _add_old_member(namespace[class_name], old_member, row)
+            elif old_name in namespace and " " in row:  # The function has kept its name, but not its keywords.
+                _, keywords = _parse_row(row)
+                namespace[old_name] = _accept_old_keywords(namespace[old_name], keywords)
+            elif "__all__" in namespace:
+                namespace["__all__"].append(old_name)
 
 
-def _module_with(path: str, old_names: Mapping[str, str]) -> ModuleType:
-    """Return an empty module that imports each old name when it is asked for (PEP 562)."""
+def _create_module_with_old_names(path: str, old_names: Mapping[str, str]) -> ModuleType:
+    """Return an empty module that imports each old name when it is requested (PEP 562)."""
     module = ModuleType(path)
 
-    def find(name: str) -> object:
-        if name == "__all__":  # for ``import *``
-            return [*(own for own in vars(module) if not own.startswith("_")), *old_names]
+    def get_missing_attribute(name: str) -> object:
+        if name == "__all__":  # Python asks for this during ``import *``.
+            public_names = [own_name for own_name in vars(module) if not own_name.startswith("_")]
+            return [*public_names, *old_names]
         if name not in old_names:
             raise AttributeError(f"module {path!r} has no attribute {name!r}", name=name, obj=module)
-        home, _, new_name = old_names[name].partition(":")
-        return getattr(import_module(home), new_name or name)
+        target, keywords = _parse_row(old_names[name])
+        new_module, _, new_name = target.partition(":")
+        value = getattr(import_module(new_module), new_name or name)
+        return _accept_old_keywords(value, keywords) if keywords else value
 
-    vars(module)["__getattr__"] = find
+    vars(module)["__getattr__"] = get_missing_attribute
     return module
+
+
+def _add_old_member(cls: type, old_name: str, row: str) -> None:
+    """Make a method or property available under its old name, and with its old keywords."""
+    new_name, keywords = _parse_row(row)
+    member = vars(cls)[new_name]
+    if keywords and isinstance(member, classmethod | staticmethod):
+        member = type(member)(_accept_old_keywords(member.__func__, keywords))
+    elif keywords:
+        member = _accept_old_keywords(member, keywords)
+    setattr(cls, old_name, member)
+
+
+def _parse_row(row: str) -> tuple[str, tuple[str, ...]]:
+    """Split the value of a row into its target and its renamed keywords, each of which reads ``old=new``."""
+    target, *keywords = row.split()
+    return target, tuple(keywords)
+
+
+@cache
+def _accept_old_keywords(function: Callable[..., Any], keywords: tuple[str, ...]) -> Callable[..., Any]:
+    """Return a wrapper that accepts the function's old keywords as well as its current ones."""
+    from inspect import iscoroutinefunction  # noqa: PLC0415 - slow to import, and `pmp --help` does not need it
+
+    new_names = dict(pair.split("=") for pair in keywords)
+
+    def translate(kwargs: dict[str, object]) -> dict[str, object]:
+        return {new_names.get(name, name): value for name, value in kwargs.items()}
+
+    def call(*args: object, **kwargs: object) -> object:
+        return function(*args, **translate(kwargs))
+
+    async def call_async(*args: object, **kwargs: object) -> object:
+        return await function(*args, **translate(kwargs))
+
+    wrapper = wraps(function)(call_async if iscoroutinefunction(function) else call)
+    vars(wrapper)["old_keywords"] = new_names  # The tests of released signatures read this.
+    return wrapper
 
 
 sys.meta_path.insert(0, OldPaths(MOVED))

@@ -4,6 +4,11 @@
     The module has moved. Both paths give the same object.
 ``"module:name": "new.module"``, or ``"new.module:new_name"``
     One name has left a module. If that module has moved too, use its present path. If it is gone, these rows are all of it.
+``"module:Class.old_method": "new_method"``
+    A method or property has been renamed. Use the present names of the module and the class.
+
+A row for a function or method can end with its renamed keywords, as in ``"module:load_page most=limit"``. If only the
+keywords have changed, the row names the function itself, and every call then passes through a small wrapper.
 """
 
 MOVED = {

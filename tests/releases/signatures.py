@@ -30,8 +30,11 @@ def signature_lines(import_lines):
                 yield f"{path} {signature}"
 
 
-def describe(value):
-    """Return the signature of one of our callables as text, or None for any other value."""
+def describe(value, *, with_old_keywords=False):
+    """Return the signature of one of our callables as text, or None for any other value.
+
+    With ``with_old_keywords``, a parameter that ``messages/_moved.py`` lists as renamed appears under its old name.
+    """
     if not callable(value) or not getattr(value, "__module__", "").startswith(_PACKAGES):
         return None
     try:
@@ -40,7 +43,8 @@ def describe(value):
         return None
     if inspect.isclass(value) and issubclass(value, Enum):
         return None  # The signature depends on the version of Python.
-    parameters = [_without_details(parameter) for parameter in signature.parameters.values()]
+    old_names = {new: old for old, new in getattr(value, "old_keywords", {}).items()} if with_old_keywords else {}
+    parameters = [_without_details(parameter, old_names) for parameter in signature.parameters.values()]
     if inspect.isclass(value) and issubclass(value, BaseModel):
         # Pydantic and its settings classes add private keywords, which depend on their versions.
         parameters = [parameter for parameter in parameters if not parameter.name.startswith("_")]
@@ -48,9 +52,10 @@ def describe(value):
     return f"async {text}" if inspect.iscoroutinefunction(value) else text
 
 
-def _without_details(parameter):
+def _without_details(parameter, old_names):
     default = Parameter.empty if parameter.default is Parameter.empty else ...
-    return parameter.replace(annotation=Parameter.empty, default=default)
+    name = old_names.get(parameter.name, parameter.name)
+    return parameter.replace(name=name, annotation=Parameter.empty, default=default)
 
 
 def find_break(released, current):

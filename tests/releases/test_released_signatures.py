@@ -13,9 +13,11 @@ def test_released_signatures_accept_the_same_calls():
     assert ["store.contract:is_postgres", "(where)"] in released
     breaks = {}
     for path, signature in released:
-        if reason := find_break(signature, describe(resolve_name(path))):
+        value = resolve_name(path)
+        reason = find_break(signature, describe(value))
+        if reason and find_break(signature, describe(value, with_old_keywords=True)):
             breaks[path] = reason
-    assert breaks == {}, "Keep the released parameters, and make new ones optional."
+    assert breaks == {}, "Make new parameters optional, and list renamed ones in messages/_moved.py."
 
 
 @pytest.mark.parametrize(
