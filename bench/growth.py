@@ -19,11 +19,11 @@ from messages.envelope import ASAP, Envelope
 from store.contract import is_postgres
 from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database, postgres_server
-from workers.consuming.attempt import Attempt
+from workers.consumer.attempt import Attempt
 from workers.factory import now, open_store, use_patient_secret
-from workers.running.process import processor_of
-from workers.runtime.process import tune_interpreter
+from workers.infrastructure.process import tune_interpreter
 from workers.settings import load_settings
+from workers.startup.process import processor_of
 
 _FILE_RECORDS, _FILES = 5_000, 10
 _POSTGRES = (

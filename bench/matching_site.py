@@ -20,6 +20,7 @@ from handlers.history.search import Search
 from handlers.names import sound_of
 from handlers.patient_keys import KEY_DIGITS, Person, patient_key
 from messages.identifiers import dea_is_valid
+from workers.scheduling.projection import TreatmentsProjection
 
 from bench.matching_people import Record, Seen
 from handlers.outcomes import Done
@@ -36,7 +37,6 @@ from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, OPIOID, know_drugs
 from workers.factory import use_patient_secret
-from workers.scheduling.projection import TreatmentsProjection
 
 _FILE_RECORDS: Final = 5000
 _DAY: Final = f"{NOW - timedelta(days=1):%Y%m%d}"

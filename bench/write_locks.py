@@ -22,7 +22,7 @@ from tests.helpers.databases import change
 from tests.helpers.postgres import own_database, postgres_server
 from tests.helpers.work_for_sweeps import NOW, PROGRAMME, TODAY, fill, in_order
 from workers.factory import open_store
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 
 T = TypeVar("T")

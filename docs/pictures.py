@@ -15,7 +15,7 @@ from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.site_at_night import at_night
 from tests.portal.chromium import fill, press
 from tests.portal.served import served_site
-from workers.operating.rehearsal import Rehearsal
+from workers.operator_tools.rehearsal import Rehearsal
 
 FOLDER: Final = Path(__file__).with_name("pictures")
 NOW: Final = datetime(2026, 12, 17, 8, 12, 5, tzinfo=UTC)

@@ -17,12 +17,12 @@ from store.contract import Row
 from workers.cli.files import naming, read
 from workers.cli.watch import _STATE
 from workers.cli.watched_folder import SETTLED_SECONDS, WatchedFolder
-from workers.consuming.processor import Processor
-from workers.consuming.queue_consumer import QueueConsumer
+from workers.consumer.processor import Processor
+from workers.consumer.queue_consumer import QueueConsumer
 from workers.fhir.question import Person
-from workers.running.consumers import RECORDS, Consumers
-from workers.runtime.process import Watchdog
+from workers.infrastructure.process import Watchdog
 from workers.settings import Settings
+from workers.startup.consumers import RECORDS, Consumers
 from workers.web.console import search, shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit

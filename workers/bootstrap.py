@@ -17,23 +17,23 @@ from workers.broker.connection import refuse_wrong_login
 from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.topology import plan
 from workers.broker.wake import WakeListener, call_relays
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
-from workers.consuming.queue_consumer import Consumer, until_consuming
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+from workers.consumer.queue_consumer import Consumer, until_consuming
 from workers.factory import management_of, renderer_of, transport_of
-from workers.operating.key_check import refuse_unusable_audit_key
+from workers.infrastructure.heartbeat import BEAT_SECONDS, Heartbeat
+from workers.infrastructure.systemd import notify, show_life
+from workers.operator_tools.key_check import refuse_unusable_audit_key
 from workers.recovery.journal import refuse_unrecovered_backup
 from workers.recovery.notes import NotedStore
-from workers.running.bulk_process import BulkProcess
-from workers.running.bulk_work import BulkWork
-from workers.running.checks import keep_host, start_checks
-from workers.running.consumers import Consumers
-from workers.running.process import Process, open_process
-from workers.runtime.heartbeat import BEAT_SECONDS, Heartbeat
-from workers.runtime.systemd import notify, show_life
-from workers.sending.mail import MailSender
-from workers.sending.publish import OutboxPublisher
+from workers.relay.mail import MailSender
+from workers.relay.publish import OutboxPublisher
 from workers.settings import Settings
+from workers.startup.bulk_process import BulkProcess
+from workers.startup.bulk_work import BulkWork
+from workers.startup.checks import keep_host, start_checks
+from workers.startup.consumers import Consumers
+from workers.startup.process import Process, open_process
 from workers.web.role import web_services
 
 log = structlog.get_logger("pmp")

@@ -35,7 +35,7 @@ from messages.message import Message, is_private
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
 from workers.broker.topology import INBOUND
-from workers.runtime.retry import retrying
+from workers.infrastructure.retry import retrying
 
 _CONFIRM_SECONDS = 15.0
 DIRECT_REPLY = "amq.rabbitmq.reply-to"

@@ -14,6 +14,8 @@ from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+from workers.scheduling.projection import TreatmentsProjection
+
 from handlers.outcomes import Done
 from messages.dispensation import DispensationRecordsSubmitted
 from messages.dispenser import DispenserRegistered
@@ -22,7 +24,6 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import open_account
 from workers.factory import open_store, use_patient_secret
-from workers.scheduling.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 _THRESHOLDS = {

@@ -24,9 +24,9 @@ from tests.helpers.site import Site, site_on
 from workers.broker.declare import declare
 from workers.broker.topology import plan
 from workers.factory import management_of
+from workers.infrastructure import logs
+from workers.infrastructure.process import new_loop
 from workers.local.rabbitmq import private_rabbitmq
-from workers.runtime import logs
-from workers.runtime.process import new_loop
 
 _DISK_MB = 600
 _ROUNDS_BETWEEN_RECONCILES = 50

@@ -9,7 +9,7 @@ import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from workers.running import bulk_main, process
+from workers.startup import bulk_main, process
 
 VARIABLE = "CAMPAIGN_CLOCK"
 

@@ -20,8 +20,8 @@ from tests.campaign.site import CampaignSite
 from tests.helpers.looking import is_server
 from tests.helpers.mail_sink import Action, HangUp, Say, Stage, Stall
 from tests.helpers.servers import rabbitmqctl
+from workers.infrastructure.retry import retrying
 from workers.local.private import Node
-from workers.runtime.retry import retrying
 
 T = TypeVar("T")
 Strike = Callable[[CampaignSite, Fault], AbstractAsyncContextManager[None]]

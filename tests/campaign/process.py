@@ -13,11 +13,11 @@ from handlers.sweeps import sweeps
 from tests.campaign.clock import use_shared_clock
 from workers import bootstrap, cli, factory
 from workers.broker.topology import DEAD, UNROUTED
-from workers.consuming.queue_consumer import QueueConsumer
-from workers.running.consumers import Consumers
-from workers.runtime import logs
-from workers.runtime.process import run
+from workers.consumer.queue_consumer import QueueConsumer
+from workers.infrastructure import logs
+from workers.infrastructure.process import run
 from workers.settings import load_settings
+from workers.startup.consumers import Consumers
 
 handlers(), sweeps()
 _renderer = factory.renderer_of(load_settings())

@@ -22,8 +22,8 @@ from tests.helpers.databases import rows
 from tests.helpers.histories import Office
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW
-from workers.history_page.page import answer_page
-from workers.scheduling.projection import TreatmentsProjection
+from workers.patient_report.page import answer_page
+from workers.scheduler.projection import TreatmentsProjection
 
 EACH, ML, GRAMS = "01", "02", "03"
 PRIVATE_PAY = "01"

@@ -7,7 +7,7 @@ import re
 
 from messages.history_report import HistoryAnswer
 from tests.helpers.records import NOW
-from workers.history_page.page import report_page, report_summary
+from workers.patient_report.page import report_page, report_summary
 from workers.web.fhir.answer import as_parameters
 
 MME, OVERLAP, MANY = "daily_mme", "opioid_with_benzodiazepine", "prescribers_and_dispensers"

@@ -4,7 +4,7 @@ import pytest
 
 from tests.clinical import products as p
 from tests.clinical.reading import MME, as_fhir, assessed
-from workers.history_page.page import report_summary
+from workers.patient_report.page import report_summary
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

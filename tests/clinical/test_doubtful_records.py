@@ -16,7 +16,7 @@ from tests.clinical.reading import MME, OVERLAP, as_fhir, assert_no_all_clear, a
 from tests.clinical.test_whose_fills import HIGH, LOW, STAMFORD, licensed, two_records
 from tests.conformance.history.test_proposals import ADMINISTRATOR
 from tests.helpers.databases import rows
-from workers.history_page.page import report_page, report_summary
+from workers.patient_report.page import report_page, report_summary
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -14,7 +14,7 @@ from tests.helpers.databases import rows
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW
 from tests.unit.handlers.bench import Bench
-from workers.history_page.page import report_summary
+from workers.patient_report.page import report_summary
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -8,7 +8,7 @@ from messages.dispensation import DispensationFileSubmitted
 from tests.clinical import products as p
 from tests.clinical.reading import MME, OVERLAP, assessed, says, today
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
-from workers.history_page.view import view
+from workers.patient_report.view import view
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

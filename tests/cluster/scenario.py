@@ -22,7 +22,7 @@ from tests.cluster.machines import DISK, Machine, network
 from tests.cluster.servers import AWAY, PASSWORD, PostgreSQL, RabbitMQ, address, primary
 from tests.helpers.site import Site
 from workers.broker.management import Management
-from workers.runtime import logs
+from workers.infrastructure import logs
 
 ROLES = ("worker", "relay", "scheduler")
 PER_SECOND = 10

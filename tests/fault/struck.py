@@ -23,10 +23,10 @@ from notifier.transport import Accepted, BeforeFinal, Sent, ServerMisconfigured,
 from store.contract import Store, Transaction
 from tests.helpers import site
 from workers import bootstrap, factory
-from workers.consuming.processor import Processor
-from workers.running import process
-from workers.sending.private_answers import PrivateAnswers
+from workers.consumer.processor import Processor
+from workers.relay.private_answers import PrivateAnswers
 from workers.settings import Settings
+from workers.startup import process
 
 T = TypeVar("T")
 

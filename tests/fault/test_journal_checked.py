@@ -18,14 +18,14 @@ from tests.helpers.site import Site
 from workers import factory
 from workers.broker.connection import connected
 from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS
-from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.infrastructure.retry import retrying
+from workers.infrastructure.service_loop import Failures
 from workers.local.rabbitmq import private_rabbitmq
 from workers.recovery.journal_check import JournalCheck
 from workers.recovery.journal_marks import JournalMarks
 from workers.recovery.journal_notes import JournalNotes
 from workers.recovery.notes import NoteWriter
-from workers.runtime.retry import retrying
-from workers.runtime.service_loop import Failures
 
 
 @pytest.fixture(scope="module")

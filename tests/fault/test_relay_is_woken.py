@@ -7,7 +7,7 @@ from tests.helpers import site as site_process
 from tests.helpers.forked import Forked
 from tests.helpers.site import example_ticket, until
 from workers.client import Publisher
-from workers.running.process import Process
+from workers.startup.process import Process
 
 
 def relay_without_poll(roles):

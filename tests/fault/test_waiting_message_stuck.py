@@ -6,7 +6,7 @@ from messages.ticket import TicketAnswered
 from tests.fault.load import accounted
 from tests.helpers.site import STUCK, Site, example_ticket, until
 from workers.client import Publisher
-from workers.runtime.process import EXIT_CODE
+from workers.infrastructure.process import EXIT_CODE
 
 
 async def test_a_waiting_message_that_never_ends_becomes_a_dead_letter(file_site: Site) -> None:

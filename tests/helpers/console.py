@@ -20,8 +20,8 @@ from store.contract import Store
 from tests.helpers.tools import libraries_in, unpacked
 from tests.helpers.web import Browser
 from workers.factory import programme_of
-from workers.operating.rehearsal import Rehearsal
-from workers.serving.serve import bound, serve
+from workers.operator_tools.rehearsal import Rehearsal
+from workers.server_common.serve import bound, serve
 from workers.settings import Settings, load_settings
 from workers.web.console.app import ROUTES, console_app
 from workers.web.console.sessions import RIGHTS, Sessions

@@ -20,7 +20,7 @@ from store.contract import Store, Transaction
 from store.messaging import inbox
 from tests.helpers.contexts import handler_context
 from tests.helpers.records import NOW, PROGRAMME, bring, record
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 _NUMBERS = count(1)
 OFFICE = replace(PROGRAMME, report_keys={"r1": bytes(32)})

@@ -15,9 +15,9 @@ from tests.helpers.databases import rows
 from tests.helpers.people import example_renderer
 from tests.helpers.records import bring, record
 from tests.unit.handlers.bench import Bench
-from workers.scheduling.projection import TreatmentsProjection
-from workers.scheduling.scheduler import Scheduler
-from workers.sending.mail import MailSender
+from workers.relay.mail import MailSender
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
 
 DAY = timedelta(days=1)
 UNREACHABLE = Temporary(None, "no connection")

@@ -33,8 +33,8 @@ from tests.helpers.looking import connections_kept, read_rows
 from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.topology import plan
+from workers.infrastructure import logs
 from workers.local.rabbitmq import Broker
-from workers.runtime import logs
 from workers.settings import Settings, load_settings
 
 KILLER = "This ends the process"

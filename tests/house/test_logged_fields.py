@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 from pathlib import Path
 
-from workers.runtime.logs import ALLOWED
+from workers.infrastructure.logs import ALLOWED
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -23,5 +23,5 @@ def test_every_field_that_is_logged_is_allowed() -> None:
         and call.func.value.id == "log"
         for keyword in call.keywords
     }
-    assert ("workers/runtime/process.py", "reason") in fields
+    assert ("workers/infrastructure/process.py", "reason") in fields
     assert [(path, field) for path, field in sorted(fields, key=str) if field not in ALLOWED] == []

@@ -53,7 +53,7 @@ from tests.helpers.records import bring, know_drugs, record
 from tests.helpers.running import runs_well
 from tests.helpers.sessions import RECOVERY_CODES, factor_added, sign_in
 from tests.unit.handlers.bench import DOCUMENTS, Bench, document_judged, document_received, open_bench
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 ROOT = Path(__file__).parents[2]
 CREATED = datetime(2026, 6, 15, 10, 0, tzinfo=UTC)

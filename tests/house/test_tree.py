@@ -14,7 +14,7 @@ from handlers.sweeps import sweeps
 from messages.message import kinds
 from notifier.catalogue import catalogue
 from store.statements import migrations, statements
-from workers.runtime.logs import ALLOWED
+from workers.infrastructure.logs import ALLOWED
 
 ROOT = Path(__file__).parents[2]
 FLOORS = ("workers", "handlers", "store", "notifier", "messages")

@@ -17,7 +17,7 @@ from tests.helpers.site import example_ticket, site_on
 from workers.broker import users
 from workers.broker.management import Management, vhost_of
 from workers.client import Publisher
-from workers.serving.broker_logins import BrokerLogins
+from workers.server_common.broker_logins import BrokerLogins
 
 NAME = f"pharmacy-{os.getpid()}"  # other processes use the same broker
 DEA = "AB1234563"

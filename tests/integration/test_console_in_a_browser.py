@@ -17,8 +17,8 @@ from tests.helpers.running import runs_well
 from tests.helpers.site_at_night import at_night
 from tests.portal.chromium import violations
 from tests.unit.workers.processing import Bench, bench, threads, ticket
-from workers.consuming.deferred import DeferredProcessor
-from workers.operating.rehearsal import rehearse
+from workers.consumer.deferred import DeferredProcessor
+from workers.operator_tools.rehearsal import rehearse
 from workers.web.console.app import ROUTES
 from workers.web.role import new_link
 

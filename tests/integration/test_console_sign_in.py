@@ -15,7 +15,7 @@ from structlog.testing import capture_logs
 from tests.helpers.console import site_of
 from tests.helpers.databases import sqlite_store
 from tests.helpers.identity_provider import CLIENT, SECRET, Provider
-from workers.serving.serve import bound, serve
+from workers.server_common.serve import bound, serve
 from workers.settings import load_settings
 from workers.web.console.app import console_app
 

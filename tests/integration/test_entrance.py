@@ -25,7 +25,7 @@ from tests.helpers.console import browser
 from tests.helpers.site import Site, example_ticket, site_on
 from workers.factory import open_store, programme_of
 from workers.local.rabbitmq import Broker
-from workers.serving.serve import serve
+from workers.server_common.serve import serve
 from workers.web.entrance import Entrance
 from workers.web.fhir.front import fhir
 

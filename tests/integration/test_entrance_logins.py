@@ -12,7 +12,7 @@ import pytest
 from messages.errors import Misconfigured, NotAuthorised
 from tests.helpers.servers import ask_management
 from tests.integration.test_entrance import basic
-from workers.serving.broker_logins import BrokerLogins
+from workers.server_common.broker_logins import BrokerLogins
 
 PASSWORD = "é p%41+:@/?#[]\\&auth=external"
 

@@ -6,8 +6,8 @@ import pytest
 
 from messages.history import Period
 from tests.helpers.console import browser
-from tests.unit.workers.history_page.test_page import ALPRAZOLAM, OXYCODONE, TODAY, UNKNOWN, assessed, fill, report
-from workers.history_page.page import report_page
+from tests.unit.workers.patient_report.test_page import ALPRAZOLAM, OXYCODONE, TODAY, UNKNOWN, assessed, fill, report
+from workers.patient_report.page import report_page
 
 FAULTS = """() => {
     const boxes = [...document.querySelectorAll("svg text, .lane > b, .lane > span")]

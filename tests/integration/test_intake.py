@@ -19,7 +19,7 @@ from tests.helpers.web import Browser
 from tests.unit.workers.processing import Clock
 from workers.broker.intake import IntakeCheck
 from workers.broker.topology import plan
-from workers.runtime.service_loop import Failures
+from workers.infrastructure.service_loop import Failures
 from workers.web.refusals import Refusals
 
 

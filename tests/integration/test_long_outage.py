@@ -9,8 +9,8 @@ from messages.errors import StoreAway
 from tests.fault.wire import proxy_to, through
 from tests.helpers.databases import sqlite_store
 from tests.helpers.site import until
-from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.runtime.service_loop import Failures
+from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.infrastructure.service_loop import Failures
 
 
 async def test_nothing_is_consumed_again_until_the_store_is_back(amqp_url, tmp_path):

@@ -21,8 +21,8 @@ from workers.broker.declare import declare
 from workers.broker.management import vhost_of
 from workers.broker.mark import Mark, MarkRefused, new_id
 from workers.broker.topology import plan
+from workers.infrastructure.process import migrated
 from workers.recovery.ownership import Ownership, look_at_host
-from workers.runtime.process import migrated
 
 USE = (
     "INSERT INTO inbox (sender, message_id, kind, digest, body_bytes, state, traceparent, received_at)"

@@ -22,11 +22,11 @@ from tests.unit.workers.processing import Bench, bench, threads, ticket
 from workers.broker.amqp_frames import Delivered
 from workers.broker.connection import to_envelope
 from workers.client import Publisher
-from workers.consuming.quarantine import Delivery
-from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consumer.quarantine import Delivery
+from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.infrastructure.service_loop import Failures
 from workers.local.rabbitmq import Broker
-from workers.runtime.service_loop import Failures
-from workers.sending.private_answers import PrivateAnswers
+from workers.relay.private_answers import PrivateAnswers
 
 __all__ = ["bench", "threads"]  # fixtures
 SECRET = "Robin Example took example drug"

@@ -21,7 +21,7 @@ from store.patients import identities
 from tests.helpers.databases import rows
 from tests.helpers.histories import Office
 from tests.helpers.records import PROGRAMME, bring, brings, know_drugs, record
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 

@@ -16,8 +16,8 @@ from store.messaging.outbox import LeasedMessage, OutgoingMessage
 from tests.helpers.databases import sqlite_store
 from tests.helpers.site import Counted, site_on
 from workers.local.rabbitmq import Broker
-from workers.sending import publish
-from workers.sending.publish import OutboxPublisher
+from workers.relay import publish
+from workers.relay.publish import OutboxPublisher
 
 NOW = datetime(2026, 11, 24, 15, tzinfo=UTC)
 

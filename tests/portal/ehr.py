@@ -18,7 +18,7 @@ from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 from starlette.routing import Route
 
 from tests.portal.patients import BORN_ON
-from workers.serving.serve import bound, serve
+from workers.server_common.serve import bound, serve
 
 CLIENT, SECRET = "pmp", "made-up-secret"
 

@@ -25,20 +25,20 @@ from tests.portal.people import Clock, People, Person
 from tests.portal.reader import Reader
 from workers import factory
 from workers.client import Publisher
-from workers.consuming.attempt import Attempt
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
+from workers.consumer.attempt import Attempt
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
 from workers.local import sample_site
 from workers.local.example_drugs import start_with_examples
 from workers.portal.app import portal_app
 from workers.portal.cookies import SESSION, cookie_name
 from workers.portal.routing import sent_kinds
 from workers.portal.site import Site
-from workers.running.portal_role import portal_settings
-from workers.scheduling.projection import TreatmentsProjection
-from workers.scheduling.scheduler import Scheduler
-from workers.sending.mail import MailSender
+from workers.relay.mail import MailSender
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
+from workers.startup.portal_role import portal_settings
 
 URL = "https://portal.example.org"
 

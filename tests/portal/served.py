@@ -25,7 +25,7 @@ from tests.portal.people import People
 from workers.client import Publisher
 from workers.portal.cookies import SESSION
 from workers.portal.site import PortalSettings, Site
-from workers.serving.serve import bound, serve
+from workers.server_common.serve import bound, serve
 
 VARIABLES = {
     "PMP_PORTAL_FORMS_PER_MINUTE": "10000", "PMP_CONSOLE_LISTEN": "", "PMP_HEALTH_LISTEN": "",

@@ -9,7 +9,7 @@ from tests.helpers.prescribing import dispense, fills_by
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN
 from workers.portal.trends import trend_of
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler.scheduler import Scheduler
 
 
 async def test_the_page_shows_stored_figures_and_hides_small_ones(tmp_path):

@@ -10,7 +10,7 @@ from store.patients import proposals
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, OFFICER
 from workers.portal.pages import admin_cards
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 WHY = {"How do you know?": "The pharmacy <b>said</b> so."}
 MIXES, PAIRS = "Reports that may show two people", "Patients who may be one person"

@@ -17,7 +17,7 @@ from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import DELEGATE, PRESCRIBER, apply, link, open_account
 from tests.helpers.records import BENZODIAZEPINE, NOW, UNKNOWN, know_drugs, record
 from tests.unit.handlers.bench import PASSWORD
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 FILES = Path(__file__).parents[1] / "samples" / "asap"
 ADMINISTRATOR = "a@example.org"

@@ -32,8 +32,8 @@ from store.statements import statements
 from tests.helpers.console import site_of
 from workers.broker.topology import plan
 from workers.cli.app import _app
+from workers.infrastructure import metrics
 from workers.portal.app import portal_app
-from workers.runtime import metrics
 from workers.settings import Settings
 from workers.settings.descriptions import shown
 from workers.web import health

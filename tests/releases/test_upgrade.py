@@ -23,9 +23,9 @@ from tests.releases.stores import story
 from tests.releases.stores.copies import STORES, upgraded
 from workers import factory
 from workers.broker.topology import EVENTS
-from workers.operating.write_probe import WriteProbe
-from workers.sending.mail import MailSender
-from workers.sending.publish import OutboxPublisher
+from workers.operator_tools.write_probe import WriteProbe
+from workers.relay.mail import MailSender
+from workers.relay.publish import OutboxPublisher
 
 CHANGED_NOTICES = {
     "administrators.digest", "credential.lapsed", "registration.information_wanted", "registration.received",

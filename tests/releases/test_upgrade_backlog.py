@@ -2,7 +2,7 @@
 
 from tests.releases.stores.copies import upgraded
 from workers.backlog.turns import Turns
-from workers.consuming.quarantine import Quarantine
+from workers.consumer.quarantine import Quarantine
 
 
 async def test_the_backlog_of_a_release_is_finished(empty_store_url, tmp_path):

@@ -15,8 +15,8 @@ from store.messaging import dead_letters
 from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
 from workers import factory
-from workers.consuming.attempt import Attempt, Dead, Reason
-from workers.sending.publish import why_refused
+from workers.consumer.attempt import Attempt, Dead, Reason
+from workers.relay.publish import why_refused
 
 SETTING = "PMP_LEGACY_PUBLISHERS"
 

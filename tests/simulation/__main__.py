@@ -15,7 +15,7 @@ from tests.simulation.show import report, show
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, own_settings
 from workers.cli.files import explaining
 from workers.cli.output import hint, print_json, progress_bar, say
-from workers.runtime import logs
+from workers.infrastructure import logs
 
 _SEED = 20_251_028
 _LOG = "simulation.log"

@@ -24,21 +24,21 @@ from tests.helpers.contexts import QUICK_HASHER
 from tests.simulation.senders import Senders
 from tests.simulation.sent import SentMessage
 from workers import bootstrap, factory
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
-from workers.consuming.stalls import StallCheck
-from workers.operating.write_probe import WriteProbe
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+from workers.consumer.stalls import StallCheck
+from workers.infrastructure.process import Watchdog
+from workers.infrastructure.service_loop import Failures, WakeSignal
+from workers.operator_tools.write_probe import WriteProbe
 from workers.recovery.journal_notes import JournalNotes
 from workers.recovery.notes import NoteWriter
-from workers.running.disk_check import check_disks
-from workers.runtime.process import Watchdog
-from workers.runtime.service_loop import Failures, WakeSignal
-from workers.scheduling.projection import TreatmentsProjection
-from workers.scheduling.scheduler import Scheduler
-from workers.sending.mail import MailSender
-from workers.sending.private_answers import PrivateAnswers
-from workers.sending.publish import OutboxPublisher
+from workers.relay.mail import MailSender
+from workers.relay.private_answers import PrivateAnswers
+from workers.relay.publish import OutboxPublisher
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
 from workers.settings import Settings
+from workers.startup.disk_check import check_disks
 
 SETTLE_SECONDS = 60.0
 LOOK_SECONDS = 0.004

@@ -27,15 +27,15 @@ from tests.helpers.site import Site, until
 from tests.stories.mails import ReadMail, opened
 from tests.stories.portal import Portal
 from workers import bootstrap, factory
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
-from workers.runtime.process import Watchdog
-from workers.runtime.service_loop import Failures, WakeSignal, run_until_stopped
-from workers.scheduling.projection import TreatmentsProjection
-from workers.scheduling.scheduler import Scheduler
-from workers.sending.mail import MailSender
-from workers.sending.private_answers import PrivateAnswers
-from workers.sending.publish import OutboxPublisher
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+from workers.infrastructure.process import Watchdog
+from workers.infrastructure.service_loop import Failures, WakeSignal, run_until_stopped
+from workers.relay.mail import MailSender
+from workers.relay.private_answers import PrivateAnswers
+from workers.relay.publish import OutboxPublisher
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 
 _NOON = time(12)

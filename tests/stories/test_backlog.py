@@ -30,9 +30,9 @@ from workers import bootstrap, factory
 from workers.broker.declare import declare
 from workers.broker.topology import plan
 from workers.client import Publisher
-from workers.consuming.processor import Processor
-from workers.runtime.process import Watchdog
-from workers.sending.publish import OutboxPublisher
+from workers.consumer.processor import Processor
+from workers.infrastructure.process import Watchdog
+from workers.relay.publish import OutboxPublisher
 
 CORNER = f"corner-{os.getpid()}"  # other processes use the same broker
 FILES, RECORDS = 60, 100

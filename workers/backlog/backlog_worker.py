@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from workers.backlog.turns import Turns
-from workers.consuming.queue_consumer import Consumer
-from workers.runtime.service_loop import Failures, WakeSignal, run_together, run_until_stopped
+from workers.consumer.queue_consumer import Consumer
+from workers.infrastructure.service_loop import Failures, WakeSignal, run_together, run_until_stopped
 
 
 class BacklogWorker(Consumer):

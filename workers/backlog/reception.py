@@ -21,8 +21,8 @@ from store.messaging import backlog
 from store.messaging.backlog import Arrival
 from store.operations import unprocessed
 from workers.broker.topology import APART, FILES, GIB
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery
 
 BULK_KINDS: Final = frozenset({*APART[FILES], "dispensation.records_submitted"})
 _AT_ONCE_BYTES = 768 * 1024  # A lone file of this size keeps the queue waiting for a fraction of a second.

@@ -20,10 +20,10 @@ from workers.backlog.turns import Turns
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
-from workers.consuming.quarantine import Delivery
-from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.consuming.read_ahead import ReadAhead
-from workers.runtime.service_loop import Failures, WakeSignal, run_together, run_until_stopped, wait_for_any
+from workers.consumer.quarantine import Delivery
+from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consumer.read_ahead import ReadAhead
+from workers.infrastructure.service_loop import Failures, WakeSignal, run_together, run_until_stopped, wait_for_any
 
 _LOOK_SECONDS = 1.0
 _GIVE_WAY_SECONDS, _GIVE_WAY_STEP_SECONDS = 1.0, 0.01

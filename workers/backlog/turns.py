@@ -18,10 +18,10 @@ from messages.errors import StoreAway
 from store.contract import Transaction
 from store.messaging import backlog
 from store.messaging.backlog import TURN_BYTES, Head, Turn
-from workers.consuming.attempt import Attempt
-from workers.consuming.quarantine import Quarantine
-from workers.consuming.stalls import Progress
-from workers.runtime.retry import retrying
+from workers.consumer.attempt import Attempt
+from workers.consumer.quarantine import Quarantine
+from workers.consumer.stalls import Progress
+from workers.infrastructure.retry import retrying
 
 log = structlog.get_logger("pmp.turns")
 

@@ -22,7 +22,7 @@ from workers.broker.definitions import CANARY_PREFIX
 from workers.broker.management import Management
 from workers.broker.snapshot import QueueState
 from workers.broker.topology import plan
-from workers.runtime.service_loop import Failures
+from workers.infrastructure.service_loop import Failures
 
 CHECK_SECONDS: Final = 20.0
 _ANSWER_SECONDS = 10.0

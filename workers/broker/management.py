@@ -35,7 +35,7 @@ from workers.broker.snapshot import (
     with_computed_policies,
 )
 from workers.broker.topology import Policy, Version
-from workers.runtime.retry import retrying
+from workers.infrastructure.retry import retrying
 
 TIMEOUT_SECONDS = 10.0
 ANSWER_BYTES_MAX = 64 * 1024 * 1024

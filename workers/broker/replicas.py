@@ -7,7 +7,7 @@ from messages.errors import PmpError
 from workers.broker.comparison import missing_replicas
 from workers.broker.management import Management
 from workers.broker.topology import plan
-from workers.runtime.service_loop import Failures
+from workers.infrastructure.service_loop import Failures
 
 
 async def check_nodes(management: Management, failures: Failures) -> int:

@@ -10,7 +10,7 @@ from messages.errors import Permanent
 from store.patients import alerts
 from workers.cli.app import EVERYTHING, AsJson, Most, Why, decision, existing_store, or_any, site_settings
 from workers.cli.output import moment, print_fields, print_json, print_list
-from workers.operating.operator_actions import read_alert
+from workers.operator_tools.operator_actions import read_alert
 
 app = App(name="alerts", help="List alerts that users posted about patients. Read one of them.")
 

@@ -24,9 +24,9 @@ from workers.cli.commands import COMMANDS
 from workers.cli.noting import noted
 from workers.cli.output import hint, print_json, progress_bar, say
 from workers.factory import now, open_store, operator_of, use_patient_secret
+from workers.infrastructure import logs
 from workers.local.site_file import running_site
-from workers.operating.operator_actions import Action, Decision, Extra
-from workers.runtime import logs
+from workers.operator_tools.operator_actions import Action, Decision, Extra
 from workers.settings import Settings, load_settings
 from workers.settings.descriptions import described
 from workers.settings.sources import strange
@@ -34,7 +34,7 @@ from workers.settings.warnings import cautions
 
 GOOD, AT_FAULT, USAGE, AWAY, CONFIGURATION = 0, 1, 2, 69, 78
 BUG = 70
-"""EX_SOFTWARE. A process that hangs ends with it too (``workers/runtime/process.py``)."""
+"""EX_SOFTWARE. A process that hangs ends with it too (``workers/infrastructure/process.py``)."""
 READER_GONE = 141
 """128 and SIGPIPE, as for every program in a shell."""
 EVERYTHING = 1 << 62

@@ -9,10 +9,10 @@ from workers.broker.queue_depths import depths
 from workers.cli.app import AT_FAULT, GOOD, AsJson, Why, broker_url, decision, site_settings
 from workers.cli.output import counted, hint, print_result
 from workers.factory import open_store
+from workers.infrastructure.process import migrated
 from workers.local.site_file import LOCAL
-from workers.operating.operator_actions import Decision
+from workers.operator_tools.operator_actions import Decision
 from workers.recovery.ownership import move_host
-from workers.runtime.process import migrated
 from workers.settings import Settings
 
 

@@ -34,7 +34,7 @@ from workers.cli.app import (
 )  # fmt: skip
 from workers.cli.output import age, pointer, print_fields, print_json, print_list, say, span
 from workers.factory import now, programme_of
-from workers.operating.operator_actions import (  # fmt: skip
+from workers.operator_tools.operator_actions import (  # fmt: skip
     DISCARD,
     REPLAY,
     matching_dead_letters,
@@ -162,8 +162,8 @@ async def rehearse_(
     """
     if bool(numbers) == bool(cause):
         raise WrongUse("Give either the numbers of dead letters or --cause. `pmp dead-letters list` shows both.")
-    from workers.consuming.processor import Processor  # noqa: PLC0415 - only this command needs all handlers
-    from workers.operating.rehearsal import rehearse  # noqa: PLC0415
+    from workers.consumer.processor import Processor  # noqa: PLC0415 - only this command needs all handlers
+    from workers.operator_tools.rehearsal import rehearse  # noqa: PLC0415
 
     settings = site_settings()
     limits = Limits(json_bytes_max=settings.json_bytes_max, file_bytes_max=settings.file_bytes_max)

@@ -7,7 +7,7 @@ from messages.errors import PmpError, StoreFull
 from workers.cli.app import AsJson, existing_store, site_settings
 from workers.cli.output import print_json, say
 from workers.factory import now
-from workers.operating.write_probe import WriteProbe
+from workers.operator_tools.write_probe import WriteProbe
 
 _WORDS = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 

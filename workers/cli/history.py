@@ -26,11 +26,11 @@ from workers.cli.submissions import show_answer
 from workers.client import Publisher
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
-from workers.history_page.fills import amount, dose, drug_name, has_days, has_end
-from workers.history_page.gaps import cautions_of, included, notices_of, similar_to
-from workers.history_page.page import answer_page, differences, report_summary
-from workers.history_page.view import Row, view
-from workers.history_page.wording import among_listed, brief, inline, patient_name, readable, sex
+from workers.patient_report.fills import amount, dose, drug_name, has_days, has_end
+from workers.patient_report.gaps import cautions_of, included, notices_of, similar_to
+from workers.patient_report.page import answer_page, differences, report_summary
+from workers.patient_report.view import Row, view
+from workers.patient_report.wording import among_listed, brief, inline, patient_name, readable, sex
 
 app = App(name="history", help="Show prescription histories, as users of the program see them.")
 

@@ -21,8 +21,8 @@ from workers.cli.output import hint, moment, print_json, print_list, print_table
 from workers.cli.submissions import show_answer
 from workers.client import Publisher
 from workers.history_client import NotAnswered, ask_privately
-from workers.history_page.wording import inline
-from workers.history_page.wording import readable as readable_name
+from workers.patient_report.wording import inline
+from workers.patient_report.wording import readable as readable_name
 
 _SECONDS = 30.0
 

@@ -11,7 +11,7 @@ from store.contract import as_text
 from store.messaging.message_search import WrongFilter
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, existing_store, site_settings
 from workers.cli.output import hint, moment, print_json, print_table, say_folded
-from workers.operating.message_filters import CUT_SHORT, STATES, find_messages
+from workers.operator_tools.message_filters import CUT_SHORT, STATES, find_messages
 
 _WORDS = {state: word for word, state in STATES.items()}
 _TIME = "2026-01-31 or 2026-01-31T14:30, in the program's time zone unless it ends in Z or an offset."

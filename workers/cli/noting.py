@@ -50,7 +50,7 @@ async def _note(settings: Settings, store: Store) -> str | None:
     from workers.recovery.journal import is_ahead  # noqa: PLC0415
     from workers.recovery.journal_notes import JournalNotes  # noqa: PLC0415
     from workers.recovery.notes import NoteWriter  # noqa: PLC0415
-    from workers.running.process import processor_of  # noqa: PLC0415
+    from workers.startup.process import processor_of  # noqa: PLC0415
 
     url, keys = settings.amqp_url.get_secret_value(), settings.private_keys()
     if not url or not keys:

@@ -14,7 +14,7 @@ from store.operations.message_history import addressee
 from workers.cli.app import POSITIVE, AsJson, DryRun, Most, Why, act, decision, existing_store, or_any, site_settings
 from workers.cli.output import age, print_json, print_list, say
 from workers.factory import now
-from workers.operating.operator_actions import NEVER_SEND, SEND_AGAIN, Action, hurry_mails, matching_outgoing
+from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, Action, hurry_mails, matching_outgoing
 
 app = App(name="outbox", help="List e-mails, events and answers that were not sent. Send them again or discard them.")
 

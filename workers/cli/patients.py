@@ -43,7 +43,7 @@ from workers.cli.output import age, print_json, print_list, print_table, say, sa
 from workers.cli.submissions import show_answer
 from workers.client import Publisher
 from workers.factory import now, programme_of
-from workers.history_page.side_by_side import side_by_side
+from workers.patient_report.side_by_side import side_by_side
 
 app = App(name="patients", help="List patients who may be one person. Compare them, merge them, or undo a merge.")
 

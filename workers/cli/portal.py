@@ -9,11 +9,11 @@ from cyclopts import Parameter
 
 from workers.cli.app import broker_url, own_settings
 from workers.cli.output import hint, print_json
+from workers.infrastructure.process import run as run_to_end
+from workers.infrastructure.process import tune_interpreter
 from workers.local.site_file import running_site
 from workers.portal.routing import sent_kinds
-from workers.running.portal_role import run_portal
-from workers.runtime.process import run as run_to_end
-from workers.runtime.process import tune_interpreter
+from workers.startup.portal_role import run_portal
 
 
 def portal(

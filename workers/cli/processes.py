@@ -33,14 +33,14 @@ from workers.cli.app import (
 )  # fmt: skip
 from workers.cli.output import Bar, counted, hint, print_json, progress_bar, say, say_folded
 from workers.factory import now, open_store, programme_of
-from workers.operating.operator_actions import run_sweep
+from workers.infrastructure.priority import lower_priority
+from workers.infrastructure.process import run as run_to_end
+from workers.infrastructure.process import tune_interpreter
+from workers.operator_tools.operator_actions import run_sweep
 from workers.recovery.ownership import note_creation_if_in_use
-from workers.running.bulk_process import BULK_COMMAND
-from workers.runtime.priority import lower_priority
-from workers.runtime.process import run as run_to_end
-from workers.runtime.process import tune_interpreter
-from workers.scheduling.projection import TreatmentsProjection
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
+from workers.startup.bulk_process import BULK_COMMAND
 
 
 async def up(

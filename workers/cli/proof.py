@@ -31,7 +31,7 @@ from workers.cli.files import refuse_unwritable
 from workers.cli.output import counted, hint, print_json, progress_bar, say, say_folded
 from workers.cli.status import queues_of, show_reconciliation
 from workers.factory import now
-from workers.operating import key_uses
+from workers.operator_tools import key_uses
 from workers.settings import Settings
 
 _DEAD_LETTERS_MOVE_SECONDS = 15.0

@@ -22,7 +22,7 @@ from workers.broker.management import Management
 from workers.cli.app import AsJson, Why, WrongUse, broker_url, decision, existing_store, site_settings, store_to_change
 from workers.cli.output import hint, print_json, print_result, say
 from workers.factory import management_of
-from workers.operating.operator_actions import Decision
+from workers.operator_tools.operator_actions import Decision
 from workers.settings import Settings
 
 Name = Annotated[str, Parameter(help="The user name of the login, such as main-street-pharmacy.")]

@@ -20,16 +20,16 @@ from store.recovery.journal import Finding
 from workers.backlog.turns import Turns
 from workers.cli.app import AsJson, broker_url, existing_store, moment_of, site_settings, store_of_any_age
 from workers.cli.output import counted, pointer, print_json, print_result, progress_bar, say, say_folded
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Quarantine
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Quarantine
 from workers.factory import now, operator_of, use_patient_secret
 from workers.recovery.journal import Replay, Survey
 from workers.recovery.notes import Chain
 from workers.recovery.ownership import refuse_other_host
-from workers.running.process import processor_of
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler.scheduler import Scheduler
 from workers.settings import Settings
+from workers.startup.process import processor_of
 
 _PAUSED_FOR = "pmp recover"
 _NO_JOURNAL = Finding(

@@ -13,9 +13,9 @@ from messages.errors import Misconfigured
 from workers import factory
 from workers.cli.app import AsJson, broker_url, site_settings
 from workers.cli.output import hint, print_json, say
+from workers.infrastructure.process import run as run_to_end
+from workers.infrastructure.process import tune_interpreter
 from workers.local.sftp import need_sftp
-from workers.runtime.process import run as run_to_end
-from workers.runtime.process import tune_interpreter
 from workers.settings import Settings
 from workers.sftp.spool import entries_in
 
@@ -35,7 +35,7 @@ def sftp(
         return
     need_sftp()
     broker_url(settings)
-    from workers.running.sftp_role import run_sftp  # noqa: PLC0415 - it needs the extra
+    from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs the extra
 
     def ready(fingerprints: Sequence[str]) -> None:
         tune_interpreter()

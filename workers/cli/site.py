@@ -21,7 +21,7 @@ from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, existing_store, ow
 from workers.cli.output import hint, print_json, print_list, print_result, say
 from workers.factory import now
 from workers.local.site_file import running_site
-from workers.operating import key_uses
+from workers.operator_tools import key_uses
 from workers.settings import Settings
 from workers.settings.descriptions import described
 

@@ -23,7 +23,7 @@ from workers.broker.queue_depths import Depth
 from workers.cli.app import AT_FAULT, GOOD, AsJson, existing_store, exit_code, site_settings
 from workers.cli.output import age, counted, hint, moment, print_json, print_table, progress_bar, say, say_folded
 from workers.factory import management_of, now
-from workers.operating.write_probe import WriteProbe
+from workers.operator_tools.write_probe import WriteProbe
 from workers.settings import Settings
 
 _STATES = {"dead": "failed", "claimed": "being sent", "handed_over": "being sent"}

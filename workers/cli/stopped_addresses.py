@@ -26,7 +26,7 @@ from workers.cli.app import (
     store_to_change,
 )
 from workers.cli.output import hint, moment, print_json, print_list, say
-from workers.operating.stopped_addresses import RESTORE, cause_of, find_stopped
+from workers.operator_tools.stopped_addresses import RESTORE, cause_of, find_stopped
 from workers.settings import Settings
 
 _Domain = Annotated[str, Parameter(help="Only at this domain, such as example.org.")]

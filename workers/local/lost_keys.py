@@ -9,7 +9,7 @@ from store.contract import Store
 from workers.local.keys import AUDIT_KEY, KEY_ID, SEALING_KEY
 from workers.local.private import Say
 from workers.local.sample_site import is_new
-from workers.operating import key_uses
+from workers.operator_tools import key_uses
 from workers.settings import Settings
 from workers.settings.warnings import IF_KEY_LOST
 

@@ -42,7 +42,7 @@ async def sftp_of(site: Settings, say: Say) -> AsyncIterator[None]:
         yield
         return
     need_sftp()
-    from workers.running.sftp_role import serving_sftp  # noqa: PLC0415 - it needs the extra
+    from workers.startup.sftp_role import serving_sftp  # noqa: PLC0415 - it needs the extra
 
     async with serving_sftp(site) as fingerprints:
         say(f"SFTP:         sftp://{site.sftp_listen}, folder {site.programme.state.upper()}, {fingerprints[0]}")

@@ -30,6 +30,7 @@ from workers.broker.declare import declare
 from workers.broker.queue_depths import depths
 from workers.broker.topology import plan
 from workers.client import Publisher
+from workers.infrastructure.process import migrated
 from workers.local.example_drugs import has_only_examples, start_with_examples
 from workers.local.keys import KEY_ID, SEALING_KEY, make_key, make_keys_of_store, read_sealing_key, with_keys_of_store
 from workers.local.lost_keys import refuse_lost_key_files
@@ -52,13 +53,12 @@ from workers.local.site_file import LOCAL, site_file
 from workers.local.without_samples import is_without_samples, rule_out_samples
 from workers.portal.routing import sent_kinds
 from workers.recovery.ownership import Ownership
-from workers.running.bulk_process import BULK_COMMAND
-from workers.running.portal_role import serving_portal
-from workers.runtime.process import migrated
-from workers.serving.guard import is_loopback
-from workers.serving.serve import reserved
+from workers.server_common.guard import is_loopback
+from workers.server_common.serve import reserved
 from workers.settings import Settings
 from workers.settings.descriptions import masked
+from workers.startup.bulk_process import BULK_COMMAND
+from workers.startup.portal_role import serving_portal
 from workers.web.role import new_link
 
 Server = TypeVar("Server")

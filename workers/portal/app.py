@@ -16,7 +16,8 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from messages.errors import Invalid, Malformed, Misconfigured, NotAuthorised, Transient
-from workers.history_page import embedded
+from workers.infrastructure.logs import places
+from workers.patient_report import embedded
 from workers.portal import kept_pages, unsent, wording
 from workers.portal.acting import NotAllowed
 from workers.portal.forms import NOT_SENT
@@ -25,10 +26,9 @@ from workers.portal.routing import Page, all_pages
 from workers.portal.sending import Refused
 from workers.portal.site import Site
 from workers.portal.visit import Visit
-from workers.runtime.logs import places
-from workers.serving.broker_logins import RateLimit
-from workers.serving.guard import Guard
-from workers.serving.styles import stylesheet_route
+from workers.server_common.broker_logins import RateLimit
+from workers.server_common.guard import Guard
+from workers.server_common.styles import stylesheet_route
 
 log = structlog.get_logger("pmp.portal")
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from messages.files.syncing import write_whole
-from workers.runtime.disks import is_full, why_nearly_full
+from workers.infrastructure.disks import is_full, why_nearly_full
 
 BYTES_MAX: Final = 15 * 2**20
 """A phone's photo or a scan of a few pages is smaller, and the whole form stays within a proxy's 16 MB."""

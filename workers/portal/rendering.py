@@ -14,7 +14,7 @@ from markupsafe import Markup, escape
 from handlers.program.dates import counted
 from messages.values.role_titles import role_title
 from workers.portal import navigation, wording
-from workers.serving.templates import load_templates
+from workers.server_common.templates import load_templates
 
 
 @cache

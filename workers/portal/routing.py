@@ -18,7 +18,7 @@ from workers.portal import pages, visit
 from workers.portal.acting import STAFF
 from workers.portal.site import PortalSettings
 from workers.portal.visit import Visit
-from workers.serving import reports
+from workers.server_common import reports
 
 Handler = Callable[[Visit], Awaitable[Response]]
 Audience = Right | Literal["anyone", "signed_in", "account"]

@@ -31,13 +31,13 @@ from workers.broker.connection import connected, kind_of, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.queue_depths import depths
 from workers.broker.topology import DEAD, JOURNAL, queue_for
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery, Quarantine
-from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.consuming.unrecorded import is_unrecorded
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery, Quarantine
+from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consumer.unrecorded import is_unrecorded
+from workers.infrastructure.service_loop import Failures
 from workers.recovery.journal_notes import NOTE, JournalNotes
 from workers.recovery.notes import ROWS_BYTES_MAX, Chain, Note
-from workers.runtime.service_loop import Failures
 
 log = structlog.get_logger("pmp.journal")
 

@@ -28,8 +28,8 @@ from messages.errors import BrokerAway, StoreAway, StoreUnusable, Transient
 from store.contract import Store, Transaction, as_moment, as_text
 from store.recovery import changes, coverage, journal
 from store.recovery.journal import Finding, Head
-from workers.consuming.journaling import Journal, Sealed
-from workers.runtime.logs import place_of
+from workers.consumer.journaling import Journal, Sealed
+from workers.infrastructure.logs import place_of
 
 log = structlog.get_logger("pmp.journal")
 T = TypeVar("T")

@@ -16,9 +16,9 @@ from messages.errors import Malformed, PmpError
 from messages.files.packing import wire_form
 from messages.files.uploads import message_id_of
 from workers.client import Publisher
-from workers.runtime.logs import places
-from workers.serving.broker_logins import BrokerLogins
-from workers.serving.reports import Reports
+from workers.infrastructure.logs import places
+from workers.server_common.broker_logins import BrokerLogins
+from workers.server_common.reports import Reports
 from workers.sftp.spool import Entry, Spool
 
 log = structlog.get_logger("pmp.sftp")

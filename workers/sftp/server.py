@@ -15,7 +15,7 @@ import asyncssh
 import structlog
 
 from messages.errors import PmpError, Transient
-from workers.serving.broker_logins import TooMany
+from workers.server_common.broker_logins import TooMany
 from workers.sftp.folder import Intake, UploadFolder
 from workers.sftp.session import SftpSession
 from workers.sftp.spool import Entry, Owner

@@ -25,7 +25,7 @@ from pydantic import TypeAdapter, ValidationError
 from messages.errors import Misconfigured
 from messages.files.syncing import sync, write_whole
 from messages.files.uploads import is_unfinished
-from workers.runtime.disks import lack_of_space
+from workers.infrastructure.disks import lack_of_space
 
 _COMPLETE_LATE: Final = timedelta(minutes=15)
 _UNFINISHED_LATE: Final = timedelta(days=1)

@@ -17,7 +17,7 @@ from messages.errors import PmpError, StoreFull
 from store.contract import Store
 from store.operations import overview
 from workers import factory
-from workers.operating.write_probe import WriteProbe
+from workers.operator_tools.write_probe import WriteProbe
 from workers.web.snapshot import PROBE_SECONDS, Snapshots
 
 _PATIENCE_SECONDS = 2.0

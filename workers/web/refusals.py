@@ -10,7 +10,7 @@ from http import HTTPStatus
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from store.operations.intake import part_of
-from workers.runtime.service_loop import Failures
+from workers.infrastructure.service_loop import Failures
 
 _MANY = 5
 _WITHIN = timedelta(minutes=2)

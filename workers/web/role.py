@@ -21,15 +21,15 @@ from store.contract import Store
 from store.operations import sign_ins
 from store.operations.failures import SERVER_ENDED
 from workers.broker.intake import CHECK_SECONDS
-from workers.consuming.processor import Processor
+from workers.consumer.processor import Processor
 from workers.factory import now, open_store
-from workers.operating.rehearsal import Rehearsal, rehearse
-from workers.runtime.service_loop import Failures, run_until_stopped
-from workers.serving.certificates import Certificate, load_certificate
-from workers.serving.exposure import why_unencrypted
-from workers.serving.guard import is_loopback
-from workers.serving.serve import bound, serve
-from workers.serving.watching import Work, watched
+from workers.infrastructure.service_loop import Failures, run_until_stopped
+from workers.operator_tools.rehearsal import Rehearsal, rehearse
+from workers.server_common.certificates import Certificate, load_certificate
+from workers.server_common.exposure import why_unencrypted
+from workers.server_common.guard import is_loopback
+from workers.server_common.serve import bound, serve
+from workers.server_common.watching import Work, watched
 from workers.settings import Settings
 from workers.settings.verified_tls import refuse_unverified_address
 from workers.settings.web import Right

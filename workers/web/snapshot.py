@@ -11,7 +11,7 @@ from handlers.operations import needs
 from handlers.operations.needs import Snapshot
 from handlers.program.policy import Policy
 from store.contract import Store
-from workers.operating.write_probe import WriteProbe
+from workers.operator_tools.write_probe import WriteProbe
 
 _FRESH = timedelta(seconds=2)
 """Within this time all viewers share one answer, so that ten of them cost as much as one."""

@@ -29,8 +29,8 @@ from tests.helpers import people
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
 from workers.factory import open_store, use_patient_secret
-from workers.scheduling.projection import TreatmentsProjection
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 
 _MESSAGE_TYPES = {

@@ -19,7 +19,7 @@ from tests.conformance.reviews.test_treatments_projection import project
 from tests.helpers.databases import change, rows
 from tests.helpers.records import NOW, PROGRAMME, bring, record
 from workers.local.example_drugs import add_examples, has_only_examples, start_with_examples
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 PRODUCTS = (
     "PRODUCTNDC\tPROPRIETARYNAME\tSUBSTANCENAME\tACTIVE_NUMERATOR_STRENGTH\tACTIVE_INGRED_UNIT\tDOSAGEFORMNAME\t"

@@ -23,8 +23,8 @@ from tests.helpers.pharmacy_files import dispensing, file, json_record
 from tests.unit.workers.processing import Clock
 from workers.backlog.reception import Reception
 from workers.backlog.turns import Turns
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery, Quarantine
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery, Quarantine
 
 NOON = datetime(2026, 6, 15, 16, 0, 0, 300_000, tzinfo=UTC)
 SECOND, MINUTE, HOUR, RIGHT = timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1), timedelta(0)

@@ -14,7 +14,7 @@ from store.messaging import outbox
 from tests.conformance.conftest import OpenStore
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import example_programme
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler.scheduler import Scheduler
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 

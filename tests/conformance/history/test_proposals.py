@@ -26,7 +26,7 @@ from tests.helpers.databases import change
 from tests.helpers.histories import Office
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import know_drugs
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 ADMINISTRATOR = {"administrator": "a@example.org", "reason": "I asked the pharmacy."}
 BORN = "1975-05-06"

@@ -18,7 +18,7 @@ from store.dispensing import drugs
 from store.messaging import backlog
 from store.messaging.backlog import Arrival
 from tests.helpers.records import BENZODIAZEPINE, NOW, OPIOID, PROGRAMME, UNKNOWN, bring, drug, know_drugs, record
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 
 ROBIN = patient_key(Person("EXAMPLE", "ROBIN", "1980-01-01", "F", ""))
 BEN = {"dea": "BR1234563", "last_name": "REED", "first_name": "BEN", "phone": "8605550107"}

@@ -16,8 +16,8 @@ from store.operations import overview
 from tests.helpers.histories import a_key
 from tests.releases.stores.copies import upgraded
 from workers.history_client import HistoryClient, ask_privately
-from workers.operating import key_uses
-from workers.scheduling.scheduler import Scheduler
+from workers.operator_tools import key_uses
+from workers.scheduler.scheduler import Scheduler
 
 
 async def reopened(site, **more):

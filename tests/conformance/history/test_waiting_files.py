@@ -9,7 +9,7 @@ from store.messaging import backlog
 from store.operations import paused, unprocessed
 from store.operations.audit import Operator
 from tests.helpers.records import NOW
-from workers.history_page.page import answer_page
+from workers.patient_report.page import answer_page
 from workers.web.fhir.answer import as_parameters
 
 RECEIVED_AT = NOW - timedelta(minutes=31)

@@ -21,9 +21,9 @@ from tests.conformance.conftest import OpenStore
 from tests.conformance.examples import NOW
 from tests.helpers.help_desk import opened, ticket_acts
 from tests.helpers.site import Counted
-from workers.consuming.attempt import Attempt
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
+from workers.consumer.attempt import Attempt
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
 
 PROGRAMME = Programme(
     Policy(), Vault({}), ("a@example.org",), publishers=Publishers({"portal": ("*",)}, {"portal": GROUPS})

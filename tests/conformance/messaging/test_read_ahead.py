@@ -13,9 +13,9 @@ from store.dispensing import publishers
 from tests.helpers.databases import rows
 from tests.helpers.records import NOW, PROGRAMME, record
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
-from workers.consuming import processor
-from workers.consuming.attempt import Attempt
-from workers.consuming.read_ahead import ReadAhead
+from workers.consumer import processor
+from workers.consumer.attempt import Attempt
+from workers.consumer.read_ahead import ReadAhead
 
 KIND = "dispensation.record_submitted"
 

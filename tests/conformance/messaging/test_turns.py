@@ -31,11 +31,11 @@ from tests.unit.workers.processing import Clock
 from workers.backlog.reception import Reception
 from workers.backlog.report_consumer import ReportConsumer
 from workers.backlog.turns import Turns
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery, Quarantine
-from workers.consuming.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.runtime.service_loop import Failures
-from workers.scheduling import scheduler
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery, Quarantine
+from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.infrastructure.service_loop import Failures
+from workers.scheduler import scheduler
 
 QUEUE, KIND = "pmp.files", "dispensation.file_submitted"
 SENDERS = dict.fromkeys("abc", ("dispensation.*",))

@@ -11,8 +11,8 @@ from store.operations import proofs
 from store.operations.proofs import Proof
 from tests.conformance.examples import received_message
 from tests.helpers.site import until
-from workers.scheduling import nightly_proof
-from workers.scheduling.nightly_proof import NightlyProof
+from workers.scheduler import nightly_proof
+from workers.scheduler.nightly_proof import NightlyProof
 
 TONIGHT = datetime(2026, 11, 24, 7, 0, tzinfo=UTC)  # 2:00 AM in the program's time zone
 

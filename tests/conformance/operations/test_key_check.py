@@ -13,9 +13,9 @@ from store.operations import audit, failures
 from tests.conformance.change import change
 from tests.conformance.examples import NOW
 from tests.helpers.keys import add_factor
-from workers.operating import key_uses
-from workers.operating.key_check import KeyCheck, refuse_unusable_audit_key
-from workers.runtime.service_loop import Failures
+from workers.infrastructure.service_loop import Failures
+from workers.operator_tools import key_uses
+from workers.operator_tools.key_check import KeyCheck, refuse_unusable_audit_key
 from workers.settings import load_settings
 
 RIGHT, OTHER = (base64.b64encode(digit * 32).decode() for digit in (b"1", b"2"))

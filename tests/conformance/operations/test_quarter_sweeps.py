@@ -17,8 +17,8 @@ from store.reviews import projection_progress
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change, rows
 from tests.helpers.prescribing import MAILING_AT, dispense, fills_by, prescriber
 from tests.helpers.records import PROGRAMME, UNKNOWN, bring
-from workers.scheduling import steps
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler import steps
+from workers.scheduler.scheduler import Scheduler
 
 MAILING, COMPUTING = "prescriber_figures", "quarter_figures"
 on_sqlite = pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)

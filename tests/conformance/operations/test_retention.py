@@ -22,7 +22,7 @@ from store.operations import audit, message_history, overview, retention
 from store.operations.audit import Entry
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import example_programme
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler.scheduler import Scheduler
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 DAY = date(2026, 6, 15)

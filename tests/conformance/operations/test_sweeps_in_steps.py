@@ -17,8 +17,8 @@ from store.contract import Store
 from store.operations import alarms
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change, rows
 from tests.helpers.work_for_sweeps import NOW, PROGRAMME, TODAY, fill, in_order
-from workers.scheduling import steps
-from workers.scheduling.scheduler import Scheduler
+from workers.scheduler import steps
+from workers.scheduler.scheduler import Scheduler
 
 USERS = 40
 SENT = {

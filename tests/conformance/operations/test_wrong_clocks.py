@@ -13,8 +13,8 @@ from store.messaging import deferred, inbox, outbox
 from store.operations import clocks, failures, flow, proofs, sweep_runs, unprocessed
 from tests.helpers.databases import change, rows
 from tests.unit.workers.processing import Clock
-from workers.runtime.clock_check import ClockCheck
-from workers.runtime.service_loop import Failures
+from workers.infrastructure.clock_check import ClockCheck
+from workers.infrastructure.service_loop import Failures
 
 NOW = datetime(2026, 6, 15, 20, 0, tzinfo=UTC)
 HOURS, YEAR, LEASE = timedelta(hours=5), timedelta(days=365), timedelta(minutes=1)

@@ -18,7 +18,7 @@ from tests.conformance.reviews.test_treatments_projection import projection
 from tests.helpers.databases import Fault, FaultyStore, change, rows
 from tests.helpers.histories import Office
 from tests.helpers.records import know_drugs
-from workers.scheduling import projection as scheduling
+from workers.scheduler import projection as scheduling
 
 LIMIT = 3
 NAMES = ("ALDER", "BIRCH", "CEDAR", "DOGWOOD", "ELM", "FIR", "GINKGO", "HAZEL", "JUNIPER", "LARCH", "MAPLE", "OAK")

@@ -21,7 +21,7 @@ from tests.conformance.reviews.test_treatments_projection import (
 )
 from tests.helpers.databases import Fault, FaultyStore, change, rows
 from tests.helpers.records import NOW, bring, know_drugs, record
-from workers.scheduling import projection as module
+from workers.scheduler import projection as module
 
 
 async def test_records_may_change_between_two_pages(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -38,8 +38,8 @@ from tests.helpers.records import (
     receive,
     record,
 )
-from workers.scheduling import projection as module
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler import projection as module
+from workers.scheduler.projection import TreatmentsProjection
 
 ROBIN = patient_key(Person("EXAMPLE", "ROBIN", "1980-01-01", "F", "06103"))
 KIM = patient_key(Person("EXAMPLE", "KIM", "1980-01-01", "F", "06103"))

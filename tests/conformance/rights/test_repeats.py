@@ -21,8 +21,8 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import Office
 from tests.helpers.records import NOW, know_drugs
 from tests.unit.workers.processing import enveloped
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery, Quarantine
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery, Quarantine
 
 PASSWORD = "Right-Horse-7"
 

@@ -34,7 +34,7 @@ from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, bring, know_drugs
 from workers.cli.importing.fills import FillReader
 from workers.cli.importing.refused import RefusedRows
-from workers.history_page.page import report_page
+from workers.patient_report.page import report_page
 
 MADE = datetime(2026, 6, 10, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)

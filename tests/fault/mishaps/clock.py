@@ -14,14 +14,14 @@ from pathlib import Path
 from tests.campaign.clock import shared_offset
 from workers import cli, factory
 from workers.cli import processes
-from workers.runtime import service_loop
+from workers.infrastructure import service_loop
 
 FOLDER, WRONG_BY = "MISHAP_FOLDER", "MISHAP_CLOCK_WRONG_BY"
 CLOSE_PORTS = signal.SIGRTMIN
 """Makes a process lose the ports on which it listens."""
 FILE_BYTES_MAX = "MISHAP_FILE_BYTES_MAX"
 """If set, no file grows beyond it. That is a full disk without the right to mount one."""
-_LOOPS = ("workers.runtime.service_loop", "workers.running.checks")
+_LOOPS = ("workers.infrastructure.service_loop", "workers.startup.checks")
 _TURN_SECONDS_MAX = 15
 """A check whose service does not answer gives up after ten seconds."""
 

@@ -8,7 +8,7 @@ from tests.portal.chromium import check, fill
 from tests.portal.ehr import mock_ehr, patient, practitioner, serving
 from tests.portal.in_process import portal_in
 from tests.portal.patients import fills
-from workers.serving.serve import bound
+from workers.server_common.serve import bound
 
 _KEEPS_COOKIES = "(document.cookie = 'probe=1; SameSite=None; Secure', document.cookie.includes('probe'))"
 

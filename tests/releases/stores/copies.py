@@ -32,10 +32,10 @@ from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.databases import rows
 from tests.unit.workers.processing import Clock
 from workers import factory
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery, Quarantine
-from workers.scheduling.projection import TreatmentsProjection
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery, Quarantine
+from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import Settings, load_settings
 
 HERE = Path(__file__).parent

@@ -18,7 +18,7 @@ from tests.helpers.records import record
 from tests.simulation.story.cast import PHYSICIAN
 from workers.client import Publisher
 from workers.history_client import HistoryClient
-from workers.history_page.page import report_page, report_summary
+from workers.patient_report.page import report_page, report_summary
 
 PAGE = "history.html"
 

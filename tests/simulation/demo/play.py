@@ -27,7 +27,7 @@ from tests.simulation.story.script import FIRST_DAY, Script, moment
 from workers import factory
 from workers.local.private import Say
 from workers.local.up import prepared, with_broker
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import Settings
 
 FOLDER = Path(".local/demo")

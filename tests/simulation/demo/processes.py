@@ -19,9 +19,9 @@ from pathlib import Path
 
 from messages.errors import Misconfigured
 from workers import bootstrap
-from workers.running.bulk_process import BULK_COMMAND
-from workers.runtime import logs
+from workers.infrastructure import logs
 from workers.settings import Settings
+from workers.startup.bulk_process import BULK_COMMAND
 
 READY_SECONDS = 60.0
 STOP_SECONDS = 15.0

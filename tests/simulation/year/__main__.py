@@ -16,7 +16,7 @@ from tests.simulation.year.story import Story
 from tests.simulation.year.year import Year
 from workers import factory
 from workers.cli.output import say
-from workers.runtime import logs
+from workers.infrastructure import logs
 from workers.settings import load_settings
 
 

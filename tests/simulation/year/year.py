@@ -38,9 +38,9 @@ from tests.simulation.year.papers import (
     record_of,
 )
 from tests.simulation.year.story import DAYS, SentMessage, Story
-from workers.consuming.attempt import Attempt
-from workers.consuming.processor import Processor
-from workers.scheduling.projection import TreatmentsProjection
+from workers.consumer.attempt import Attempt
+from workers.consumer.processor import Processor
+from workers.scheduler.projection import TreatmentsProjection
 
 TABLES = {
     "patient_records": "dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill",

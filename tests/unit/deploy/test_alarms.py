@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
-from workers.runtime import metrics
+from workers.infrastructure import metrics
 from workers.web import health
 
 ROOT = Path(__file__).parents[3]

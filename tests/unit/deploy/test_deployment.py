@@ -16,10 +16,10 @@ from handlers.secrets import SealingKey, new_private_key
 from messages.errors import Misconfigured
 from tests.helpers.site import SEALING_KEY
 from workers.local.rabbitmq import IMAGE
-from workers.running.portal_role import portal_settings, refuse_open_portal
 from workers.settings import load_settings
 from workers.settings.descriptions import described
 from workers.settings.sources import strange
+from workers.startup.portal_role import portal_settings, refuse_open_portal
 
 ROOT = Path(__file__).parents[3]
 PINNED = re.compile(r"^([\w.-]+)==(\S+)", re.MULTILINE)

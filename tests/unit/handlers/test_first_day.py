@@ -19,7 +19,7 @@ from store.reviews.treatments import Treatment
 from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, load_drugs, register
 from tests.unit.handlers.bench import Bench, example_programme
 from workers.factory import open_store
-from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 FIRST_DAY, DAY = date(2026, 6, 23), timedelta(days=1)  # a Tuesday

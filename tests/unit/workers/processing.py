@@ -26,9 +26,9 @@ from store.messaging.deferred import envelope_of
 from tests.helpers.contexts import quick_vault
 from tests.helpers.databases import sqlite_store
 from tests.helpers.site import Counted, example_ticket
-from workers.consuming.deferred import DeferredProcessor
-from workers.consuming.processor import Processor
-from workers.consuming.quarantine import Delivery, Quarantine
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery, Quarantine
 
 BEGIN = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
 

@@ -10,9 +10,9 @@ from notifier.render import preview_of
 from notifier.styles import mail_styles, theme
 from tests.helpers.console import site_of
 from tests.helpers.web import Browser
-from tests.unit.workers.history_page.test_page import report
+from tests.unit.workers.patient_report.test_page import report
 from workers import factory
-from workers.history_page.page import report_page
+from workers.patient_report.page import report_page
 from workers.settings import load_settings
 from workers.web.console.app import console_app
 from workers.web.guide.pages import guide_routes

@@ -27,7 +27,7 @@ from messages.tls import client_context, why_untrusted
 from workers.portal.launch import oauth
 from workers.portal.launch.keys import LaunchKeys
 from workers.portal.site import Ehr
-from workers.serving.guard import is_loopback
+from workers.server_common.guard import is_loopback
 
 # The client logs each address, and one has the patient's id. Its core logs the answers' headers.
 logging.getLogger("httpx2").setLevel(logging.WARNING)

@@ -10,10 +10,10 @@ import structlog
 from starlette.exceptions import HTTPException
 
 from messages.errors import Invalid, Misconfigured, NotAuthorised, Transient
+from workers.infrastructure.logs import places
 from workers.portal import wording
 from workers.portal.launch.ehr import EhrFailed
 from workers.portal.sending import Refused
-from workers.runtime.logs import places
 
 log = structlog.get_logger("pmp.portal")
 

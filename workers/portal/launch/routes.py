@@ -30,8 +30,8 @@ from workers.portal.posted import read_posted
 from workers.portal.sending import Sender
 from workers.portal.site import Ehr, Site
 from workers.portal.visit import Visit, result_of
-from workers.serving.broker_logins import RateLimit
-from workers.serving.guard import HEADERS
+from workers.server_common.broker_logins import RateLimit
+from workers.server_common.guard import HEADERS
 
 log = structlog.get_logger("pmp.portal")
 

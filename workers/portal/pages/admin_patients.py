@@ -21,7 +21,7 @@ from messages.patient import (
     PatientRejoined,
     PatientToldApart,
 )
-from workers.history_page.side_by_side import side_by_side
+from workers.patient_report.side_by_side import side_by_side
 from workers.portal.fields import Choice, Field, Text
 from workers.portal.forms import Form
 from workers.portal.pages.requests import read_request

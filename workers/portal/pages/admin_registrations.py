@@ -17,7 +17,7 @@ from workers.portal.forms import Form
 from workers.portal.pages import registration_parts as parts
 from workers.portal.routing import page
 from workers.portal.visit import Visit
-from workers.serving.guard import EMBEDDED, EMBEDDING
+from workers.server_common.guard import EMBEDDED, EMBEDDING
 
 _VIEWS: Final = {
     "": (

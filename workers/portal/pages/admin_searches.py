@@ -14,7 +14,7 @@ from messages.history import HistoryPatientAudited, HistoryUserAudited
 from messages.history_report import AuditedSearch, HistoryAnswer
 from messages.lists.accounts import ListedAccount
 from messages.values.role_titles import role_title
-from workers.history_page import wording as words
+from workers.patient_report import wording as words
 from workers.portal.fields import Date, Field, Group, Text
 from workers.portal.forms import Form
 from workers.portal.pages.requests import STATES

@@ -11,11 +11,11 @@ from handlers.patients.names import letters_of
 from messages.answer import Answer
 from messages.history import Criteria
 from messages.history_report import HistoryAnswer, HistoryReport
-from workers.history_page import embedded, fills, gaps, wording
+from workers.patient_report import embedded, fills, gaps, wording
 from workers.portal import kept_pages
 from workers.portal.routing import Audience
 from workers.portal.visit import Visit, result_of
-from workers.serving.guard import policy_with_style
+from workers.server_common.guard import policy_with_style
 
 SEARCHERS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
 """Who is offered the pages of histories."""

@@ -11,8 +11,8 @@ from starlette.responses import Response
 from messages.history import HistoryPersonChosen, HistoryReportCollected, HistoryReportReopened, HistoryRequestsListed
 from messages.history_report import HistoryAnswer, ListedPerson, ListedRequest
 from messages.patient import PatientMixReported
-from workers.history_page import wording as words
-from workers.history_page.page import differences
+from workers.patient_report import wording as words
+from workers.patient_report.page import differences
 from workers.portal import wording
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form

@@ -10,7 +10,7 @@ from starlette.responses import Response
 from messages.list import PostedAlert
 from messages.lists.accounts import ListedAccount
 from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
-from workers.history_page.wording import readable
+from workers.patient_report.wording import readable
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
 from workers.portal.pages.answers import way_back

@@ -12,7 +12,7 @@ from messages.history import HistoryRequestsListed
 from messages.history_report import HistoryAnswer
 from messages.list import ListedRegistration, ListPage
 from messages.lists.accounts import ListedAccount
-from workers.history_page.wording import count
+from workers.patient_report.wording import count
 from workers.portal.pages.delegates import links_of, supervisors_of
 from workers.portal.routing import page
 from workers.portal.sending import Refused

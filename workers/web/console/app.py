@@ -13,8 +13,8 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from messages.errors import AuditKeyMissing, PmpError
-from workers.serving.guard import Guard
-from workers.serving.styles import stylesheet_route
+from workers.server_common.guard import Guard
+from workers.server_common.styles import stylesheet_route
 from workers.settings.web import Right
 from workers.web.console import (
     actions,

@@ -14,8 +14,8 @@ from handlers.operations.needs import running
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import Cause, Status
-from workers.operating.operator_actions import DISCARD, REPLAY, Decision, spaced
-from workers.operating.rehearsal import Rehearsal
+from workers.operator_tools.operator_actions import DISCARD, REPLAY, Decision, spaced
+from workers.operator_tools.rehearsal import Rehearsal
 from workers.web.console import shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Tried, Visit

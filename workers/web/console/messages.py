@@ -14,7 +14,13 @@ from store.operations import message_history, unprocessed
 from store.operations.message_attempts import WORDS
 from store.operations.message_history import MessageHistory
 from store.operations.unprocessed import Received
-from workers.operating.operator_actions import DISCARD, REPLAY, open_dead_letter, read_dead_letter, spaced  # fmt: skip
+from workers.operator_tools.operator_actions import (  # fmt: skip
+    DISCARD,
+    REPLAY,
+    open_dead_letter,
+    read_dead_letter,
+    spaced,
+)
 from workers.web.console import search, shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit

@@ -14,7 +14,7 @@ from store.messaging import bounces, outbox
 from store.messaging.outbox import Channel
 from store.operations.message_history import addressee
 from store.operations.overview import OutboxCount
-from workers.operating.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
+from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
 from workers.web.console import shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit

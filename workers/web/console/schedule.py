@@ -9,8 +9,8 @@ from starlette.responses import Response
 
 from handlers.operations.needs import late_sweeps
 from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
-from workers.operating.operator_actions import run_sweep
-from workers.scheduling.scheduler import Scheduler
+from workers.operator_tools.operator_actions import run_sweep
+from workers.scheduler.scheduler import Scheduler
 from workers.web.console import shown
 from workers.web.console.pauses import pause
 from workers.web.console.shown import Shown

@@ -14,7 +14,7 @@ from messages.message import kinds
 from store.contract import Transaction
 from store.messaging import message_search
 from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Found, ListedMessage, WrongFilter
-from workers.operating.message_filters import CUT_SHORT, FIELDS, STATES, find_messages, read_filters
+from workers.operator_tools.message_filters import CUT_SHORT, FIELDS, STATES, find_messages, read_filters
 from workers.web.console import shown
 from workers.web.console.shown import Shown
 from workers.web.console.visit import Visit

@@ -11,7 +11,7 @@ from starlette.responses import RedirectResponse, Response
 from messages.message import normalise_address
 from store.messaging.bounces import StoppedAddress
 from store.messaging.message_search import WrongFilter
-from workers.operating.stopped_addresses import RESTORE, cause_of, find_stopped
+from workers.operator_tools.stopped_addresses import RESTORE, cause_of, find_stopped
 from workers.web.console import shown
 from workers.web.console.visit import Visit
 

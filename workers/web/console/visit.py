@@ -18,9 +18,9 @@ from handlers.context import Programme
 from store.contract import Store, as_moment
 from store.operations.audit import Operator
 from workers.broker.findings import Finding
-from workers.operating.operator_actions import Decision
-from workers.operating.rehearsal import Rehearsal
-from workers.serving.templates import load_templates
+from workers.operator_tools.operator_actions import Decision
+from workers.operator_tools.rehearsal import Rehearsal
+from workers.server_common.templates import load_templates
 from workers.settings import Settings
 from workers.settings.web import Right
 from workers.web.console import shown

@@ -30,10 +30,10 @@ from messages.values.identifier_systems import DEA, NPI
 from messages.values.identifiers import npi_is_valid
 from messages.values.sentences import joined
 from workers.fhir.elements import ANIMAL
-from workers.history_page.assessments import cannot_tell, not_reached
-from workers.history_page.fills import daily_dose, drug_name, group_by_product, has_unknown_mme, remarks
-from workers.history_page.gaps import cautions_of, has_mme, included, is_weak, late_pharmacies, notices_of, similar_to
-from workers.history_page.wording import comparison, count, number
+from workers.patient_report.assessments import cannot_tell, not_reached
+from workers.patient_report.fills import daily_dose, drug_name, group_by_product, has_unknown_mme, remarks
+from workers.patient_report.gaps import cautions_of, has_mme, included, is_weak, late_pharmacies, notices_of, similar_to
+from workers.patient_report.wording import comparison, count, number
 
 Json = dict[str, JsonValue]
 

@@ -21,9 +21,9 @@ from messages.message import Message, kinds
 from messages.problems import problems, refusals_of
 from messages.samples import sample_of
 from notifier.styles import PROGRAMME_NAME
-from workers.serving.guard import HEADERS
-from workers.serving.styles import stylesheet_route
-from workers.serving.templates import load_templates
+from workers.server_common.guard import HEADERS
+from workers.server_common.styles import stylesheet_route
+from workers.server_common.templates import load_templates
 from workers.web import specifications
 from workers.web.guide.fields import fields_of
 

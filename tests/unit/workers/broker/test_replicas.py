@@ -13,7 +13,7 @@ from workers.broker.management import Management
 from workers.broker.replicas import check_nodes, check_replicas
 from workers.broker.snapshot import BrokerState, QueueState
 from workers.broker.topology import FILES, JOURNAL, plan
-from workers.runtime.service_loop import Failures
+from workers.infrastructure.service_loop import Failures
 
 NOW = datetime(2026, 3, 2, tzinfo=UTC)
 

@@ -22,7 +22,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setenv("PMP_STORE", str(tmp_path / "pmp.db"))
     monkeypatch.setenv("PMP_MAIL_FOLDER", str(tmp_path / "mail"))
     monkeypatch.setenv("PMP_OPERATOR", "grace")
-    monkeypatch.setattr("workers.scheduling.scheduler.log", structlog.get_logger("pmp.scheduler"))
+    monkeypatch.setattr("workers.scheduler.scheduler.log", structlog.get_logger("pmp.scheduler"))
     yield tmp_path / "pmp.db"
     structlog.reset_defaults()
 

@@ -26,7 +26,7 @@ from workers.broker.topology import plan
 from workers.cli.app import AT_FAULT, AWAY, BUG, CONFIGURATION, GOOD, READER_GONE, USAGE, WrongUse, exit_code
 from workers.cli.commands import COMMANDS, EXITS
 from workers.cli.output import clean, counted, moment, print_table, say_folded, span
-from workers.runtime.process import EXIT_CODE
+from workers.infrastructure.process import EXIT_CODE
 
 
 @pytest.mark.parametrize(

@@ -12,9 +12,9 @@ from structlog.testing import capture_logs
 
 from tests.releases.stores.copies import HERE, restore
 from workers.factory import open_store
-from workers.operating import key_uses
-from workers.running.process import open_process
+from workers.operator_tools import key_uses
 from workers.settings import load_settings
+from workers.startup.process import open_process
 
 SETTINGS = json.loads((HERE / "settings.json").read_text())
 OTHER = base64.b64encode(b"2" * 32).decode()

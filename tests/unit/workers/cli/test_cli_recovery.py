@@ -61,7 +61,7 @@ def recovered(site, pmp, monkeypatch):
     monkeypatch.setenv("PMP_SPEAKS_FOR", '{"chain": []}')
     monkeypatch.setenv("PMP_SUBMITTERS", '{"chain": "reports@example.org"}')
     monkeypatch.setattr("workers.recovery.journal._read", no_journal)
-    for module in ("workers.cli.recover", "workers.running.process"):
+    for module in ("workers.cli.recover", "workers.startup.process"):
         monkeypatch.setattr(f"{module}.now", lambda: CREATED + timedelta(hours=4))
     code, out, _ = pmp("recover", "--json")
     assert (code, [one["code"] for one in json.loads(out)["findings"]]) == (1, ["no_journal"])

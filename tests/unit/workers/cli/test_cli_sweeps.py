@@ -51,7 +51,7 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     asyncio.run(fill())
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PMP_STORE", str(path))
-    monkeypatch.setattr("workers.scheduling.scheduler.log", structlog.get_logger("pmp.scheduler"))
+    monkeypatch.setattr("workers.scheduler.scheduler.log", structlog.get_logger("pmp.scheduler"))
     yield path
     structlog.reset_defaults()
 

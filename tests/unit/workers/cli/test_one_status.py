@@ -25,8 +25,8 @@ from tests.helpers.pharmacy_files import CREATED, PHARMACY, as_test, dispensing,
 from tests.helpers.site import Counted
 from tests.unit.workers.cli.filled_store import Pmp
 from workers.client import Publisher
-from workers.consuming.attempt import Attempt
-from workers.consuming.processor import Processor
+from workers.consumer.attempt import Attempt
+from workers.consumer.processor import Processor
 
 NOW = CREATED + timedelta(hours=5)
 WRONG = {"DSP09": "none"}

@@ -10,7 +10,7 @@ from tests.helpers.records import NOW, bring, record
 from workers.local.sample_account import add_test_account
 from workers.local.sample_site import is_new
 from workers.local.up import with_portal
-from workers.serving.serve import bound
+from workers.server_common.serve import bound
 from workers.settings import load_settings
 
 

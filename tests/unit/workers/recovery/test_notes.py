@@ -21,8 +21,8 @@ from tests.helpers.databases import change, create_tables, rows, sqlite_store
 from tests.helpers.servers import fresh_database
 from tests.unit.workers.processing import BEGIN, bench, registration, threads, ticket, withdrawal  # noqa: F401
 from workers.backlog.turns import Turns
-from workers.consuming.attempt import Attempt
-from workers.consuming.quarantine import Quarantine
+from workers.consumer.attempt import Attempt
+from workers.consumer.quarantine import Quarantine
 from workers.recovery.notes import Chain, NotedStore, NoteWriter
 
 KEYS = {"old": b"o" * 32}

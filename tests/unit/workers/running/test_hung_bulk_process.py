@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from tests.helpers.site import until
-from workers.running import bulk_process
-from workers.running.bulk_process import BulkProcess, State
+from workers.startup import bulk_process
+from workers.startup.bulk_process import BulkProcess, State
 
 SILENT_SECONDS = 0.5
 

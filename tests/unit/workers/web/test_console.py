@@ -23,7 +23,7 @@ from tests.helpers.site_at_night import at_night
 from tests.helpers.web import Browser
 from tests.unit.workers.cli.filled_store import SECRET, fill, message
 from tests.unit.workers.processing import Bench, bench, threads, ticket
-from workers.runtime.heartbeat import Heartbeat
+from workers.infrastructure.heartbeat import Heartbeat
 from workers.settings import load_settings
 from workers.settings.web import Right
 from workers.web.console import shown

@@ -29,7 +29,7 @@ from messages.history_report import (
 )
 from tests.fhir.profiles import faults
 from tests.house.test_tree import ROOT
-from tests.unit.workers.history_page.test_page import (
+from tests.unit.workers.patient_report.test_page import (
     ALPRAZOLAM,
     BILL,
     OXYCODONE,

@@ -21,7 +21,7 @@ from tests.helpers.databases import Fault, FaultyStore, sqlite_store
 from tests.helpers.running import runs_well
 from tests.helpers.tcp_proxy import TcpProxy
 from tests.helpers.web import Browser
-from workers.serving.serve import bound, serve
+from workers.server_common.serve import bound, serve
 from workers.web.health import health_app
 from workers.web.snapshot import Snapshots
 
@@ -101,7 +101,7 @@ async def test_the_web_role_reports_every_need(store: Store) -> None:
 
 async def test_clients_cannot_use_up_the_file_descriptors(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """One connection too many is closed at once. The others still get answers."""
-    monkeypatch.setattr("workers.serving.serve._CONNECTIONS_MAX", 1)
+    monkeypatch.setattr("workers.server_common.serve._CONNECTIONS_MAX", 1)
     listening, stopping = bound("127.0.0.1:0", "test"), asyncio.Event()
     assert listening is not None
     host, port = listening.getsockname()

@@ -9,7 +9,7 @@ import pytest
 
 from messages.errors import Misconfigured, NotAuthorised
 from workers.client import Publisher
-from workers.serving.broker_logins import BrokerLogins, TooMany
+from workers.server_common.broker_logins import BrokerLogins, TooMany
 
 
 async def test_clients_of_one_address_wait_while_others_log_in(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,7 +12,7 @@ from starlette.types import Receive, Scope, Send
 
 from messages.errors import Misconfigured
 from tests.helpers.web import Browser
-from workers.serving.guard import Guard
+from workers.server_common.guard import Guard
 from workers.settings import load_settings
 from workers.web.role import refuse_open_console
 

@@ -1,0 +1,58 @@
+"""Process deferred messages when they are due."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from datetime import timedelta
+
+from messages.errors import Transient
+from store.messaging import deferred
+from store.messaging.deferred import Deferred
+from workers.consumer.attempt import Attempt
+from workers.consumer.processor import Processor
+from workers.consumer.time_outs import process_or_fail
+
+_MESSAGES_MAX = 50
+"""The service loop notices a stop after so many messages."""
+
+
+@dataclass(slots=True)
+class DeferredProcessor:
+    """Processes due messages one by one. It leases only one, so a message that ends the process costs no other an attempt."""
+
+    processor: Processor
+    lease_seconds: float
+    limit: Callable[[], AbstractContextManager[None]] = nullcontext
+    """The time limit of one attempt (``workers.infrastructure.process.Watchdog``)."""
+    _leased: Deferred | None = None
+    """A message without an outcome, because the store went away. Its attempt continues when the store is back."""
+
+    async def run_once(self) -> int:
+        """Process what is due, and return the number of messages.
+
+        Raises:
+            StoreAway: the attempt continues with the next call. After any other error the attempt is lost.
+        """
+        for number in range(_MESSAGES_MAX):
+            message, self._leased = self._leased or await self._lease(), None
+            if message is None:
+                return number
+            try:
+                with self.limit():
+                    await self._process(message)
+            except Transient:
+                self._leased = message
+                raise
+        return _MESSAGES_MAX
+
+    async def _process(self, message: Deferred) -> None:
+        attempt = Attempt([message.envelope], message.handed_in_at, message.attempts, deferred=message)
+        await process_or_fail(self.processor, attempt)
+
+    async def _lease(self) -> Deferred | None:
+        now = self.processor.clock()
+        until = now + timedelta(seconds=self.lease_seconds)
+        due = await self.processor.store.write(lambda tx: deferred.lease(tx, now=now, leased_until=until, most=1))
+        return due[0] if due else None

@@ -1,0 +1,37 @@
+"""Stop the parts that an operator has paused. Every process asks the store every few seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from store.contract import Store
+from store.operations import paused
+from workers.consumer.queue_consumer import Consumer
+
+LOOK_SECONDS: Final = 5.0
+
+
+@dataclass(slots=True)
+class Pauses:
+    """Pauses the consumers of this process, and knows the names of all paused parts."""
+
+    store: Store
+    consumers: Sequence[Consumer]
+    parts: frozenset[str] = frozenset()
+
+    async def run_once(self) -> int:
+        """Ask the store. Return 0, because there is never more to do."""
+        self.parts = frozenset(one.part for one in await self.store.read(paused.pauses))
+        for consumer in self.consumers:
+            consumer.pause(is_paused=consumer.queue in self.parts)
+        return 0
+
+    def unless_paused(self, part: str, run_once: Callable[[], Awaitable[int]]) -> Callable[[], Awaitable[int]]:
+        """Return a function that does its work only while the part is not paused."""
+
+        async def run() -> int:
+            return 0 if part in self.parts else await run_once()
+
+        return run

@@ -1,0 +1,94 @@
+"""Run each redelivered message alone, because one of them may have ended the last process. So do those of a slow batch."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from itertools import groupby
+
+from messages.envelope import Envelope, Key
+from messages.errors import StoreTooSlow
+from store.contract import Transaction
+from store.messaging import inbox
+from store.operations import attempt_log
+from workers.broker.connection import to_envelope
+from workers.broker.delivery_buffer import Delivered
+from workers.consumer.attempt import Attempt
+from workers.consumer.processor import Processor
+from workers.consumer.time_outs import process_or_fail
+from workers.consumer.unrecorded import is_unrecorded
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """One message as the broker delivered it."""
+
+    envelope: Envelope
+    is_redelivered: bool = False
+
+
+def deliveries_of(batch: Sequence[Delivered]) -> list[Delivery]:
+    """Return a consumer's batch with an envelope for each message."""
+    return [Delivery(to_envelope(one), one.redelivered) for one in batch]
+
+
+@dataclass(slots=True)
+class Quarantine:
+    """Turns deliveries into attempts. It stores the number of an attempt before the attempt begins."""
+
+    processor: Processor
+    _numbers: dict[Key, int] = field(default_factory=dict)
+    """The numbers of attempts without an outcome. While the store is away, the same attempt is not counted again."""
+    limit: Callable[[], AbstractContextManager[None]] = field(default=nullcontext, kw_only=True)
+    """The time limit of one attempt (``workers.infrastructure.process.Watchdog``)."""
+
+    async def process(self, deliveries: Sequence[Delivery]) -> None:
+        """Process deliveries in their order: new ones together, redelivered ones alone.
+
+        Raises:
+            StoreAway: not all messages are committed. Call this again with the same deliveries when the store is back.
+        """
+        for is_redelivered, group in groupby(deliveries, lambda delivery: delivery.is_redelivered):
+            envelopes = [delivery.envelope for delivery in group]
+            if not is_redelivered:
+                await self.run(Attempt(envelopes, self.processor.clock()))
+                continue
+            for envelope in envelopes:
+                await self._process_alone(envelope)
+
+    async def run(self, attempt: Attempt) -> None:
+        """Process the messages together. After a time-out each runs alone, and only a second time-out counts against it."""
+        try:
+            with self.limit():
+                await self.processor.process(attempt)
+        except StoreTooSlow:
+            for envelope in attempt.envelopes:
+                with self.limit():
+                    await process_or_fail(self.processor, replace(attempt, envelopes=[envelope]))
+
+    async def _process_alone(self, envelope: Envelope) -> None:
+        with self.limit():
+            known = await self.processor.store.read(lambda tx: inbox.find_known(tx, *envelope.key))
+            number = await self._count(envelope) if known is None else 1
+        await self.run(Attempt([envelope], self.processor.clock(), number, is_counted=True))
+        self._numbers.pop(envelope.key, None)
+
+    async def _count(self, envelope: Envelope) -> int:
+        store = self.processor.store
+        if envelope.key not in self._numbers:
+            self._numbers[envelope.key] = 1 + await store.read(lambda tx: inbox.attempts(tx, envelope))
+        number = self._numbers[envelope.key]
+        now = self.processor.clock()
+        await store.write(lambda tx: _begin(tx, envelope, number, now))
+        return number
+
+
+async def _begin(tx: Transaction, envelope: Envelope, number: int, now: datetime) -> None:
+    """Store that an attempt begins. Repeating this after a commit that may have failed adds nothing."""
+    if await inbox.attempts(tx, envelope) < number and not is_unrecorded(envelope.kind):
+        if number == 1:
+            await attempt_log.add(tx, envelope.key, "redelivered", now)
+        await attempt_log.begin(tx, envelope.key, now)
+    await inbox.set_attempts(tx, envelope, number)

@@ -1,0 +1,30 @@
+"""Count a time-out of the database as a failure of the message that ran alone."""
+
+from __future__ import annotations
+
+import structlog
+
+from messages.errors import StoreTooSlow
+from workers.consumer.attempt import Attempt, after_failure
+from workers.consumer.processor import Processor
+
+log = structlog.get_logger("pmp.process")
+
+
+class StatementTimeout(Exception):
+    """A statement of one message took too long. Operators and the sender read this name."""
+
+
+async def process_or_fail(processor: Processor, attempt: Attempt) -> None:
+    """Process one message. If it takes too long, it is tried again later, and at the end it is a dead letter.
+
+    Raises:
+        StoreAway: the database cannot even store the failure. So this is an outage, and no attempt is counted.
+    """
+    try:
+        await processor.process(attempt)
+    except StoreTooSlow as error:
+        (envelope,) = attempt.envelopes
+        failure = StatementTimeout().with_traceback(error.__traceback__)
+        await processor.finish(attempt, after_failure(failure, attempt, processor.clock(), processor.programme.policy))
+        log.error("message_too_slow", kind=envelope.kind, message_id=envelope.message_id, reason=str(error))

@@ -1,0 +1,58 @@
+"""Answer the kinds that a portal sends before every page. They get no row in the inbox, the outbox or the audit trail.
+
+Such a message may be handled twice or lose its answer, and nobody is harmed. Only one that fails takes the usual path.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from handlers.context import HandlerContext, Programme
+from handlers.outcomes import Defer, Done
+from handlers.registry import handlers
+from store.contract import Transaction
+from workers.consumer import answers
+from workers.consumer.attempt import PreparedMessage
+from workers.consumer.replies import Summary
+from workers.consumer.sources import Source
+
+
+def is_unrecorded(kind: str) -> bool:
+    """Return whether messages of this kind leave no record."""
+    return kind in handlers() and not handlers()[kind].is_recorded
+
+
+def split_unrecorded(
+    messages: Sequence[PreparedMessage], source: Source
+) -> tuple[list[PreparedMessage], list[PreparedMessage]]:
+    """Return the messages that enter the inbox, and those that skip it."""
+    recorded, unrecorded = list[PreparedMessage](), list[PreparedMessage]()
+    for message in messages:
+        if source.is_first_outcome and message.decision is None and is_unrecorded(message.envelope.kind):
+            unrecorded.append(message)
+        else:
+            recorded.append(message)
+    return recorded, unrecorded
+
+
+async def answer_unrecorded(
+    tx: Transaction, one: PreparedMessage, programme: Programme, now: datetime, summary: Summary
+) -> None:
+    """Run the handler, and add its answer to the summary."""
+    envelope = one.envelope
+    assert one.message is not None
+    context = HandlerContext(
+        tx=tx, programme=programme, now=now, message=one.message, prepared=one.prepared, envelope=envelope, seq=0,
+        received_at=now,
+    )  # fmt: skip
+    (outcome,) = await handlers()[envelope.kind].handle_all([context])
+    if isinstance(outcome, Defer) or context.outgoing:
+        raise RuntimeError(f"{envelope.kind} leaves no record, so it can neither wait nor send anything.")
+    if isinstance(outcome, Done):
+        state, answer = "done", answers.accepted(envelope, outcome)
+    else:
+        state, answer = "refused", answers.rejected(envelope, "refused", outcome)
+    summary.outcomes.append((envelope.kind, state))
+    if envelope.reply_to:
+        summary.unrecorded_answers.append((envelope, answer))

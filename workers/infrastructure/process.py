@@ -1,0 +1,164 @@
+"""Start a process, wait for its store, and end it when a handler is stuck."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import os
+import sys
+import threading
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, contextmanager
+from typing import NamedTuple
+
+import structlog
+from tenacity import RetryCallState, stop_after_delay
+
+from messages.errors import StoreAway
+from store.contract import Store
+from store.engines import age
+from store.recovery import identity
+from workers.infrastructure.priority import seconds_without_cpu
+from workers.infrastructure.retry import retrying
+
+log = structlog.get_logger("pmp.start")
+
+Opening = Callable[[], AbstractAsyncContextManager[Store]]
+
+_OBJECTS_BETWEEN_SEARCHES = 50_000
+"""More than a batch or a step of the projection holds. With Python's 700, the search for cycles took a sixth of the time."""
+_SWITCH_SECONDS = 0.0002
+"""How long a thread waits while another one computes. SQLite's thread waits so long for each row. Python's default is 5 ms."""
+EXIT_CODE = 70  # EX_SOFTWARE: the supervisor starts the process again
+
+
+def run(main: Coroutine[None, None, None]) -> None:
+    """Run a coroutine to its end."""
+    with asyncio.Runner(loop_factory=new_loop()) as runner:
+        runner.run(main)
+
+
+def new_loop() -> Callable[[], asyncio.AbstractEventLoop] | None:
+    """Return the factory of uvloop's loop if it is installed (the extra ``fast``), or None for asyncio's own."""
+    try:
+        import uvloop  # noqa: PLC0415 - only where a loop is wanted, and only where it is installed
+    except ImportError:
+        return None
+    return uvloop.new_event_loop
+
+
+def tune_interpreter() -> None:
+    """Collect garbage less often and without the present objects. Switch threads more often. Call this after start-up."""
+    sys.setswitchinterval(_SWITCH_SECONDS)
+    gc.collect()
+    gc.freeze()
+    gc.set_threshold(_OBJECTS_BETWEEN_SEARCHES, 10, 10)
+
+
+@asynccontextmanager
+async def migrated(
+    opening: Opening,
+    patience_seconds: float,
+    prepare: Callable[[Store], Awaitable[None]] | None = None,
+    *,
+    warn_if_new: bool = False,
+) -> AsyncIterator[Store]:
+    """Open the store, migrate its tables and prepare it. Wait while it is locked or away. Close it at the end.
+
+    A store that had no tables remembers that (``Identity.is_created``). With ``warn_if_new`` it is also logged.
+
+    Raises:
+        StoreAway: it was locked or away for too long.
+    """
+    is_new = False
+    async with AsyncExitStack() as kept:
+
+        async def attempt() -> Store:
+            nonlocal is_new
+            async with AsyncExitStack() as opened:
+                store = await opened.enter_async_context(opening())
+                is_new = is_new or not await store.read(age.applied_migrations)  # another process may make them first
+                await store.migrate()
+                if is_new:
+                    await store.write(identity.note_creation)
+                if prepare is not None:
+                    await prepare(store)
+                await kept.enter_async_context(opened.pop_all())
+            return store
+
+        try:
+            store: Store = await retrying(StoreAway, stop=stop_after_delay(patience_seconds), on_failure=_log)(attempt)
+        except StoreAway as error:
+            waited = f"No connection to the database for {patience_seconds:g} s (PMP_STORE_PATIENCE_SECONDS)."
+            raise StoreAway(f"{waited} {error}") from error
+        if is_new and warn_if_new:
+            log.warning("store_created")
+        yield store
+
+
+def _log(state: RetryCallState) -> None:
+    why = state.outcome.exception() if state.outcome is not None else None
+    log.warning("waits_for_store", reason=str(why))
+
+
+class _Times(NamedTuple):
+    wall: float
+    cpu: float
+    without_cpu: float
+
+    @classmethod
+    def now(cls) -> _Times:
+        return cls(time.monotonic(), time.process_time(), seconds_without_cpu())
+
+
+class Watchdog:
+    """Ends the process when a handler takes too long. It runs in a thread, because the event loop itself may be stuck.
+
+    Only this works for every cause: an endless loop, a native call, a dead disk. RabbitMQ then delivers the messages again, and
+    each is handled alone. After its counted attempts a message is a dead letter.
+
+    Its clock stands still while the process gets no CPU, because no message is to blame for that.
+    """
+
+    def __init__(self, limit_seconds: float, *, look_seconds: float = 1.0) -> None:
+        self._limit = limit_seconds
+        self._look = look_seconds
+        self._deadlines: dict[int, float] = {}
+        self._next = 0
+        self._clock = 0.0
+        self._ended = threading.Event()
+        self._thread = threading.Thread(target=self._watch, name="watchdog", daemon=True)
+
+    def __enter__(self) -> Watchdog:
+        """Start the thread."""
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """End the thread."""
+        self._ended.set()
+        self._thread.join()
+
+    @contextmanager
+    def limit(self) -> Iterator[None]:
+        """End the process if the block takes longer than the limit."""
+        self._next += 1
+        token = self._next
+        self._deadlines[token] = self._clock + self._look + self._limit  # the clock may be one look behind
+        try:
+            yield
+        finally:
+            del self._deadlines[token]
+
+    def _watch(self) -> None:
+        before = _Times.now()
+        while not self._ended.wait(self._look):
+            after = _Times.now()
+            # If this thread itself was late, the process was stopped or throttled. Unless it computed, that is no time.
+            idle = self._look - max(after.without_cpu - before.without_cpu, 0)
+            self._clock += min(max(after.cpu - before.cpu, idle), after.wall - before.wall)
+            before = after
+            if any(deadline < self._clock for deadline in list(self._deadlines.values())):
+                log.critical("handler_is_stuck")
+                os._exit(EXIT_CODE)

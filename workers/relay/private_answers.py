@@ -1,0 +1,59 @@
+"""Send answers with personal data right after the commit. They are stored nowhere, and RabbitMQ keeps them only in memory."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from urllib.parse import unquote, urlsplit
+
+import aio_pika
+import structlog
+
+from messages.answer import ANSWER_KIND
+from messages.envelope import JSON, Envelope
+from workers.broker.channel import PublishingChannel
+from workers.broker.connection import as_broker_away
+from workers.relay.publish import why_refused
+
+log = structlog.get_logger("pmp.sending")
+
+_EXPIRES_SECONDS = 30  # after this time the sender no longer waits
+_PUBLISH_SECONDS = 5.0
+
+
+class PrivateAnswers:
+    """Sends answers over its own connection, which it opens when it needs it. A lost answer is not sent again."""
+
+    def __init__(self, amqp_url: str, *, legacy: Collection[str] = ()) -> None:
+        self._legacy = legacy
+        self._user = unquote(urlsplit(amqp_url).username or "guest")
+        self._channel = PublishingChannel(amqp_url, name="pmp private answers", confirms=False)
+
+    async def send(self, envelope: Envelope, answer: str) -> None:
+        """Send the answer to this message.
+
+        Raises:
+            BrokerAway: RabbitMQ does not answer.
+            PermissionError: ``reply_to`` names the queue of another user.
+        """
+        if why_not := why_refused(envelope.reply_to, envelope.sender, is_legacy=envelope.sender in self._legacy):
+            log.warning("not_published", kind=envelope.kind, reason=why_not)
+            raise PermissionError(why_not)
+        message = aio_pika.Message(
+            answer.encode(),
+            type=ANSWER_KIND,
+            content_type=JSON,
+            correlation_id=envelope.own_id or None,
+            user_id=self._user,
+            app_id="pmp",
+            expiration=_EXPIRES_SECONDS,
+            delivery_mode=aio_pika.DeliveryMode.NOT_PERSISTENT,
+        )
+        channel = await self._channel.open()
+        with as_broker_away():
+            await channel.default_exchange.publish(
+                message, envelope.reply_to, mandatory=False, timeout=_PUBLISH_SECONDS
+            )
+
+    async def close(self) -> None:
+        """Close the connection."""
+        await self._channel.close()

@@ -1,0 +1,22 @@
+"""Decide whether other machines may reach an address of ours (rule 63)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from workers.server_common.guard import is_loopback
+
+
+def why_unencrypted(
+    what: str, listen: str, certificate: Path | None, url: str | None = None, unverified_hosts: Collection[str] = ()
+) -> str:
+    """Return what to change if other machines would reach the console, entrance or portal without TLS. Otherwise nothing."""
+    prefix = f"PMP_{what.upper()}"
+    needs_tls = bool(listen) and not is_loopback(listen) and listen.rpartition(":")[0] not in unverified_hosts
+    if needs_tls and certificate is None:
+        return f"Set {prefix}_CERTIFICATE, or let the {what} listen on 127.0.0.1 behind a proxy that encrypts."
+    if url is not None and not url.startswith("https:") and (needs_tls or not is_loopback(urlsplit(url).netloc)):
+        return f"{prefix}_URL must begin with https://."
+    return ""

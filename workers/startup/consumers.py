@@ -1,0 +1,117 @@
+"""Build the consumers of a worker: those that people wait for, and those of bulk work."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
+from dataclasses import dataclass, field, replace
+
+from messages.message import families
+from store.messaging.dead_letters import Reason
+from workers.backlog.reception import Reception
+from workers.backlog.report_consumer import ReportConsumer
+from workers.backlog.turns import LEASE_SECONDS, Turns
+from workers.broker.connection import kind_of, to_envelope
+from workers.broker.delivery_buffer import Delivered
+from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, queues_of
+from workers.consumer.attempt import Attempt, Dead
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Quarantine, deliveries_of
+from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.infrastructure.process import Watchdog
+from workers.infrastructure.service_loop import Failures
+from workers.settings import Settings
+
+RECORDS, _IMPORTS = "pmp.dispensation", "pmp.import"
+BULK_QUEUES = (FILES, _IMPORTS)
+_STORED_AT_ONCE_BYTES = 4 * 1024 * 1024
+"""Files go into the backlog in larger batches than they are processed in, so that the queue is emptied first."""
+_SLOW = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
+_SLOW_PREFETCH = 16
+"""For files, passwords and histories: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s. So answers
+come soon, and no batch reaches the time limit."""
+_SLOW_BYTES = 8 * 1024 * 1024
+"""A file may have 15 MiB. Above this limit further bodies wait on the disk."""
+
+
+@dataclass(slots=True)
+class Consumers:
+    """Builds consumers that share a processor."""
+
+    settings: Settings
+    processor: Processor
+    watchdog: Watchdog
+    large_job: AbstractAsyncContextManager[None] = field(default_factory=nullcontext)
+    """Entered for each large file and each batch of an import."""
+    machine: str | None = None
+    """The name under which failures are stored, if it is not this process's own."""
+    _quarantine: Quarantine = field(init=False)
+    _failures: Failures = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._quarantine = Quarantine(self.processor, limit=self.watchdog.limit)
+        self._failures = Failures(self.processor.store, self.processor.clock, self.machine or self.settings.machine)
+
+    def interactive(self, wake_backlog: Callable[[], None]) -> list[QueueConsumer]:
+        """Return the consumers of all queues but the bulk ones, also of the broker's dead letters and of unrouted messages."""
+        queues = {queue for family in families() for queue in queues_of(family)} - {RECORDS, *BULK_QUEUES}
+        given_up = Reason("delivery_limit", "The worker stopped too often while it handled this message.")
+        text = "No queue accepts messages of this kind (property type, routing key)."
+        unrouted = Reason("unknown_kind", text, "type", is_senders_mistake=True)
+        return [
+            *(self._consumer(self._limits(queue), self._process) for queue in sorted(queues)),
+            self.of_reports(RECORDS, turns=None, wake_backlog=wake_backlog),
+            self._of_dead(DEAD, Dead(given_up, origin="broker")),
+            self._of_dead(UNROUTED, Dead(unrouted, origin="unrouted")),
+        ]
+
+    def bulk(self) -> list[QueueConsumer]:
+        """Return the consumers of files and imports. The former also processes its backlog."""
+
+        async def process_import(batch: Sequence[Delivered]) -> None:
+            async with self.large_job:
+                await self._process(batch)
+
+        return [self.of_reports(FILES, self.turns(FILES)), self._consumer(self._limits(_IMPORTS), process_import)]
+
+    def turns(self, queue: str) -> Turns:
+        """Return what processes the backlog of a queue."""
+        lease_seconds = min(self.settings.lease_seconds, LEASE_SECONDS)
+        return Turns(self._quarantine, queue, self._limits(queue).batch_max, lease_seconds, large_job=self.large_job)
+
+    def of_reports(
+        self, queue: str, turns: Turns | None, wake_backlog: Callable[[], None] = lambda: None
+    ) -> ReportConsumer:
+        """Return the consumer of a queue whose senders take turns."""
+        limits, is_files = self._limits(queue), queue == FILES
+        return ReportConsumer(
+            self.settings.amqp_url.get_secret_value(),
+            replace(limits, batch_bytes=_STORED_AT_ONCE_BYTES) if is_files else limits,
+            Reception(self.processor, queue, self._quarantine.process, wake_backlog),
+            turns,
+            self._failures,
+            reads_alone=is_files,
+        )
+
+    def _of_dead(self, queue: str, dead: Dead) -> QueueConsumer:
+        async def store(batch: Sequence[Delivered]) -> None:
+            envelopes = [to_envelope(delivered) for delivered in batch]
+            await self.processor.finish(Attempt(envelopes, self.processor.clock(), is_counted=True), dead)
+
+        return self._consumer(replace(self._limits(queue), prefetch=50), store)
+
+    def _process(self, batch: Sequence[Delivered]) -> Awaitable[None]:
+        return self._quarantine.process(deliveries_of(batch))
+
+    def _consumer(
+        self, limits: ConsumerSettings, handle: Callable[[Sequence[Delivered]], Awaitable[None]]
+    ) -> QueueConsumer:
+        return QueueConsumer(self.settings.amqp_url.get_secret_value(), limits, handle, self._failures)
+
+    def _limits(self, queue: str) -> ConsumerSettings:
+        limits = ConsumerSettings(
+            queue,
+            self.settings.prefetch,
+            body_bytes_max=lambda said, key: self.processor.limits.body_bytes_max(kind_of(said, key)),
+        )
+        return replace(limits, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES) if queue in _SLOW else limits

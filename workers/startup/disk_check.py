@@ -1,0 +1,40 @@
+"""Check regularly that the folders into which a process writes have space."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from collections.abc import Collection
+from pathlib import Path
+
+from handlers.operations.alert_keys import AlertKey
+from store.contract import is_postgres
+from workers.infrastructure.disks import lack_of_space
+from workers.infrastructure.service_loop import Failures
+from workers.settings import Settings
+
+
+async def check_disks(settings: Settings, roles: Collection[str], failures: Failures) -> int:
+    """Report each folder that lacks space. Return 0, because there is never more to do."""
+    for name, fault in (await asyncio.to_thread(_faults, settings, roles)).items():
+        await failures.report(AlertKey("disk_full", name, failures.machine).text, fault)
+    return 0
+
+
+def _faults(settings: Settings, roles: Collection[str]) -> dict[str, str | None]:
+    faults = {}
+    if not is_postgres(where := settings.store.get_secret_value()):
+        faults["sqlite"] = lack_of_space(Path(where).resolve().parent, "the database")
+    if "relay" in roles and settings.transport == "folder":
+        faults["mail"] = lack_of_space(settings.mail_folder.absolute(), "the mail folder")
+    if "worker" in roles:
+        faults["temporary"] = lack_of_space(_temporary_folder(), "temporary files")
+    return faults
+
+
+def _temporary_folder() -> Path:
+    try:
+        return Path(tempfile.gettempdir())
+    except FileNotFoundError:  # Python found no folder that takes a file.
+        return Path(os.environ.get("TMPDIR", "/tmp"))  # noqa: S108 - only its space is looked at

@@ -1,0 +1,147 @@
+"""Run the portal from the settings of a site. The portal itself sees only its own few."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import socket
+from collections.abc import AsyncIterator, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
+from importlib.util import find_spec
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from handlers.secrets import SealingKey, Vault
+from messages.errors import Misconfigured
+from workers.broker.connection import refuse_wrong_login
+from workers.broker.intake import CHECK_SECONDS
+from workers.client import Publisher
+from workers.factory import now
+from workers.infrastructure.service_loop import wait_for_any
+from workers.infrastructure.signals import stop_signals
+from workers.portal import documents, shelves
+from workers.portal.app import portal_app
+from workers.portal.site import Ehr, PortalSettings, Site
+from workers.server_common.certificates import Certificate, load_certificate
+from workers.server_common.exposure import why_unencrypted
+from workers.server_common.guard import is_loopback
+from workers.server_common.reports import Reports, warn_of_missing_right
+from workers.server_common.serve import bound, serve, stay_ready
+from workers.server_common.watching import run_until, watching
+from workers.settings import Settings
+
+_PUBLISH_ATTEMPTS = 2
+"""A person waits for the page. The second attempt replaces a connection that was lost."""
+
+
+async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
+    """Serve the portal until SIGTERM or SIGINT.
+
+    Raises:
+        Misconfigured: a setting is missing or unsafe, a file or folder cannot be used, or the address is taken.
+    """
+    with stop_signals(asyncio.Event()) as stopping:
+        async with serving_portal(settings):
+            await refuse_wrong_login(settings.amqp_url.get_secret_value())
+            await warn_of_missing_right(settings.amqp_url.get_secret_value())
+            await stay_ready(stopping, on_ready)
+
+
+@asynccontextmanager
+async def serving_portal(settings: Settings) -> AsyncIterator[None]:
+    """Serve the portal while the block runs. If the server ends, the process stops. Raises as ``run_portal``."""
+    refuse_open_portal(settings)
+    own, url = portal_settings(settings), settings.amqp_url.get_secret_value()
+    certificate = load_certificate(settings.portal_certificate, "PMP_PORTAL_CERTIFICATE", now)
+    if fault := documents.condition_of(own.documents).other_fault:
+        raise Misconfigured(fault)
+    publisher = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS, sealing_key=own.sealing_key)
+    app = portal_app(Site(own, publisher, now))
+    if (listening := bound(settings.portal_listen, "portal")) is None:
+        raise Misconfigured(f"The portal cannot open {settings.portal_listen} (PMP_PORTAL_LISTEN).")
+    # RabbitMQ closes the channel of a report that it refuses, so the pages must not share it.
+    reporter = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS)
+    reports = _reports(reporter, own.documents, port=listening.getsockname()[1])
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(publisher.close)
+        stack.push_async_callback(reporter.close)
+        stopping = asyncio.Event()
+        works = {
+            "The portal": serve(app, listening, stopping, certificate=certificate.context if certificate else None),
+            "The portal's check": run_until(stopping, _check(own.documents, certificate, reports, stopping)),
+        }
+        async with watching(works, stopping, lambda cause: reports.note(end_cause=cause)):
+            yield
+
+
+def _reports(reporter: Publisher, folder: Path, *, port: int) -> Reports:
+    suffix = f"-portal-{port}"
+    marker = folder / f".reported-{socket.gethostname()}{suffix}"
+
+    def note_reported(is_reported: bool) -> None:
+        if is_reported:
+            marker.touch()
+        else:
+            marker.unlink(missing_ok=True)
+
+    return Reports(reporter, now, suffix=suffix, is_reported=marker.exists(), note_reported=note_reported)
+
+
+async def _check(folder: Path, certificate: Certificate | None, reports: Reports, stopping: asyncio.Event) -> None:
+    while not stopping.is_set():
+        await asyncio.to_thread(shelves.sweep, folder, now())
+        condition = await asyncio.to_thread(documents.condition_of, folder)
+        faults = (condition.other_fault, certificate.check() if certificate else None)
+        await reports.note(disk_fault=condition.disk_fault, server_fault=" ".join(filter(None, faults)) or None)
+        await wait_for_any(stopping, seconds=CHECK_SECONDS)
+
+
+def portal_settings(settings: Settings) -> PortalSettings:
+    """Return what the portal may know.
+
+    Raises:
+        Misconfigured: there is no sealing key.
+    """
+    if settings.portal_sealing_key:
+        key_id, text = settings.portal_sealing_key.split()
+        key = SealingKey(key_id, base64.b64decode(text))
+    elif settings.sealing_keys:
+        key = Vault(settings.private_keys()).sealing_key
+    else:
+        raise Misconfigured("Set PMP_PORTAL_SEALING_KEY. `pmp keys public` prints it where the workers run.")
+    ehrs = tuple(
+        Ehr(name, ehr.fhir_url, ehr.issuer, ehr.client_id, ehr.client_secret.get_secret_value(), ehr.frame_origins)
+        for name, ehr in settings.portal_ehrs.items()
+    )
+    return PortalSettings(
+        url=settings.portal_url.rstrip("/"), sealing_key=key, documents=settings.portal_documents,
+        zone=settings.programme.zone, programme_name=settings.programme_name, contact_email=settings.contact_email,
+        contact_phone=settings.contact_phone, forms_per_minute=settings.portal_forms_per_minute,
+        file_bytes_max=settings.file_bytes_max, announcement=settings.portal_announcement.strip(), ehrs=ehrs,
+    )  # fmt: skip
+
+
+def refuse_open_portal(settings: Settings) -> None:
+    """Refuse to show the portal to other machines without TLS and a second factor.
+
+    Raises:
+        Misconfigured: names the setting that is missing or wrong.
+    """
+    if not settings.portal_listen:
+        raise Misconfigured("There is no portal, because PMP_PORTAL_LISTEN is empty.")
+    url = urlsplit(settings.portal_url)
+    is_open = not (is_loopback(settings.portal_listen) and is_loopback(url.netloc))
+    unencrypted = why_unencrypted(
+        "portal", settings.portal_listen, settings.portal_certificate, url.geturl(), settings.unverified_hosts
+    )
+    faults = [
+        ("portal_url" not in settings.model_fields_set, "Set PMP_PORTAL_URL to its address in browsers."),
+        (url.path.strip("/") != "", "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."),
+        (bool(unencrypted), unencrypted),
+        (is_open and not settings.programme.second_factor_required, "Other machines can reach it, "
+         "so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."),
+        (bool(settings.portal_ehrs) and not all(map(find_spec, ("authlib", "httpx2"))), "PMP_PORTAL_EHRS needs more "
+         "libraries. In a clone of this project, run: pip install '.[oidc]'."),
+    ]  # fmt: skip
+    if why := [text for is_wrong, text in faults if is_wrong]:
+        raise Misconfigured(f"The portal cannot start like this. {why[0]}")

@@ -1,0 +1,76 @@
+"""Run the SFTP server from the settings of a site. Importing this needs the extra ``sftp``."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from datetime import datetime
+
+from messages.codec import Limits
+from messages.errors import Misconfigured
+from workers import factory
+from workers.broker.connection import refuse_wrong_login
+from workers.client import Publisher
+from workers.infrastructure.service_loop import wait_for_any
+from workers.infrastructure.signals import stop_signals
+from workers.server_common.broker_logins import BrokerLogins
+from workers.server_common.reports import warn_of_missing_right
+from workers.server_common.serve import bound, stay_ready
+from workers.server_common.watching import run_until, until_stopped_or_closed, watching
+from workers.settings import Settings
+from workers.sftp.courier import Courier
+from workers.sftp.folder import Intake
+from workers.sftp.keys import host_keys, public_key
+from workers.sftp.server import KeyClient, listening_for_uploads, login_of
+from workers.sftp.spool import opened_spool
+
+_FINISH_SECONDS = 10.0
+"""Enough for RabbitMQ to confirm the largest file, and well within the time that systemd gives for stopping."""
+
+
+async def run_sftp(settings: Settings, on_ready: Callable[[Sequence[str]], None]) -> None:
+    """Serve SFTP until SIGTERM or SIGINT. ``on_ready`` gets the fingerprints of the host keys.
+
+    Raises:
+        Misconfigured: a setting is missing or wrong, or the address or the spool is taken.
+    """
+    with stop_signals(asyncio.Event()) as stopping:
+        await refuse_wrong_login(settings.amqp_url.get_secret_value())
+        await warn_of_missing_right(settings.amqp_url.get_secret_value())
+        async with serving_sftp(settings) as fingerprints:
+            await stay_ready(stopping, lambda: on_ready(fingerprints))
+
+
+@asynccontextmanager
+async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory.now) -> AsyncIterator[Sequence[str]]:
+    """Serve SFTP while the block runs, and provide the fingerprints of the host keys. Raises as ``run_sftp``."""
+    if not settings.sftp_listen:
+        raise Misconfigured("There is no SFTP server, because PMP_SFTP_LISTEN is empty.")
+    url, entered = settings.amqp_url.get_secret_value(), settings.sftp_clients
+    clients = {
+        login_of(login): KeyClient(client.user, [public_key(text, login) for text in client.keys])
+        for login, client in entered.items()
+    }
+    passwords = {client.user: client.password.get_secret_value() for client in entered.values()}
+    async with AsyncExitStack() as stack:
+        spool = stack.enter_context(opened_spool(settings.sftp_spool, settings.sftp_spool_bytes_max, now))
+        if (listening := bound(settings.sftp_listen, "sftp")) is None:
+            raise Misconfigured(f"The SFTP server cannot open {settings.sftp_listen} (PMP_SFTP_LISTEN).")
+        stack.enter_context(listening)
+        keys = await asyncio.to_thread(host_keys, settings.sftp_host_key)
+        logins, reporter = BrokerLogins(url, app_id="pmp-sftp"), Publisher(url, app_id="pmp-sftp", attempts_max=2)
+        stack.push_async_callback(logins.close)
+        stack.push_async_callback(reporter.close)
+        courier = Courier(spool, logins, passwords, reporter, now)
+        stopping, closing = asyncio.Event(), asyncio.Event()
+        sending = courier.run(lambda seconds: wait_for_any(stopping, seconds=seconds))
+        works = {"The SFTP server's courier": run_until(stopping, sending)}
+        await stack.enter_async_context(watching(works, stopping, courier.report_end))
+        stack.push_async_callback(courier.finish, _FINISH_SECONDS)
+        limits = Limits(file_bytes_max=settings.file_bytes_max)
+        intake = Intake(settings.programme.state.upper(), limits, spool, courier, now)
+        await stack.enter_async_context(listening_for_uploads(listening, intake, keys, clients))
+        works = {"The SFTP server": until_stopped_or_closed(listening, closing)}
+        await stack.enter_async_context(watching(works, closing, courier.report_end))
+        yield [f"{key.get_algorithm()} {key.get_fingerprint()}" for key in keys]
