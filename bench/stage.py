@@ -21,7 +21,7 @@ from bench.load import user
 from messages.errors import Misconfigured
 from messages.message import GROUPS
 from store.engines.sqlite import open_sqlite
-from workers.broker.mark import Mark
+from workers.broker.database_marker import Mark
 
 _DEADLINE_SECONDS = 600.0
 _PMP = ("-c", "import sys; from workers.cli import main; sys.exit(main())")

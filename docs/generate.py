@@ -17,7 +17,7 @@ from cyclopts import App
 from docs.commands import commands, description, has_dry_run, options, publishes_change_record
 from handlers.lists.owners import READERS
 from handlers.lists.reading import readable
-from handlers.operations.need_help import HELP
+from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.registry import handlers
 from handlers.sweeps import ChoreSweep, IntervalSweep, Sweep, sweeps
@@ -25,7 +25,7 @@ from messages.message import Message, kinds
 from messages.problems import problems
 from messages.rights import STANDINGS
 from messages.samples import sample_of
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.pages import PAGES, SECRET_PAGES
 from workers.cli.commands import COMMANDS, EXITS
 from workers.settings.descriptions import fields, shown

@@ -15,7 +15,7 @@ from handlers.drugs.strengths import STRENGTHS, strengths_of
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import indicators_in, rounded_mme
 from handlers.outcomes import Refuse
-from handlers.patients.clues import Noticed, notice_in, number_clues, phone_of
+from handlers.patients.blocking_keys import Noticed, notice_in, number_clues, phone_of
 from handlers.patients.duplicates import Comparison, writes_of
 from handlers.patients.matches import Match
 from handlers.patients.matching import (
@@ -33,9 +33,9 @@ from handlers.patients.matching import (
 )
 from handlers.patients.model import is_other_middle_name
 from handlers.patients.namesakes import Entry, Traits, differing
+from handlers.patients.normalization import identity_in
 from handlers.patients.rekeying import _PAGE_RECORDS, Moves, _moves_in
 from handlers.patients.search import Search
-from handlers.patients.written_forms import identity_in
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span as IndicatorsSpan
 from handlers.reviews.assessment import assess

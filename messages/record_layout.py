@@ -15,9 +15,9 @@ from functools import cache
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, TypeVar, get_args
 
-from messages.asap.faults import Fault
-from messages.asap.plain import plain_value, with_suffix_apart
+from messages.asap.normalization import plain_value, with_suffix_apart
 from messages.asap.table import table
+from messages.asap.validation_errors import Fault
 from messages.dispensation import Prescriber, Record
 from messages.dispensation_details import Asap, Ingredient
 from messages.message import Part

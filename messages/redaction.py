@@ -7,7 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
-from messages.asap.faults import shape
+from messages.asap.validation_errors import shape
 from messages.codec import safe_field_name
 from messages.files.documents import plain_json
 

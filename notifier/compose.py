@@ -21,9 +21,9 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from messages.errors import Malformed, Misconfigured
 from messages.files.text import text_of
 from messages.values.role_titles import role_title
-from notifier.catalogue import TEMPLATES, Template
-from notifier.facts import ROWS_SHOWN, brief, is_quotable, joined, listed, one_line, short_id
+from notifier.catalog import TEMPLATES, Template
 from notifier.styles import mail_styles
+from notifier.template_variables import ROWS_SHOWN, brief, is_quotable, joined, listed, one_line, short_id
 
 _FAILURES = (jinja2.TemplateError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """What a site's own template may raise, because it contains expressions."""

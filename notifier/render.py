@@ -15,12 +15,12 @@ from pathlib import Path
 
 from messages.errors import Misconfigured, UnknownKind
 from notifier.address import Sender, mailbox
-from notifier.catalogue import LIST, Template, catalogue
+from notifier.catalog import LIST, Template, catalogue
 from notifier.compose import Composer
-from notifier.earlier_facts import in_present_form
-from notifier.facts import check_facts, one_line, tables_of, without_optional
+from notifier.earlier_variables import in_present_form
 from notifier.mime import Attachment, body, named_mailbox, shortened, unstructured, wrapped
 from notifier.pages import moved, pages
+from notifier.template_variables import check_facts, one_line, tables_of, without_optional
 
 _BLANK_LINES = re.compile(r"\n\s*\n+")
 _BUTTON = re.compile(r"^https?://\S+$", re.MULTILINE)

@@ -24,7 +24,7 @@ from store.history.fills import searched
 from store.history.requests import Request, request_from_row
 from store.operations.audit import Operator, record_act
 from store.paging import paged
-from store.patients.clues import records_in
+from store.patients.blocking_keys import records_in
 from store.patients.proposals import shared_prescriptions_in
 from store.patients.rekeying import _record
 from store.patients.rekeying import records_in as rekeying_records_in

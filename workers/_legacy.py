@@ -15,17 +15,17 @@ from messages.files.gunzip import GZIP_START, gunzip
 from store._legacy import in_background, is_bulk
 from store.contract import Row
 from workers.cli.files import naming, read
-from workers.cli.watch import _STATE
-from workers.cli.watched_folder import SETTLED_SECONDS, WatchedFolder
+from workers.cli.senders.watch import _STATE
+from workers.cli.senders.watched_folder import SETTLED_SECONDS, WatchedFolder
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import QueueConsumer
 from workers.fhir.question import Person
 from workers.infrastructure.process import Watchdog
 from workers.settings import Settings
 from workers.startup.consumers import RECORDS, Consumers
-from workers.web.console import search, shown
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Visit
+from workers.web.console import safe_text, search
+from workers.web.console.request_context import Visit
+from workers.web.console.safe_text import Shown
 
 
 def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -> list[QueueConsumer]:
@@ -94,7 +94,7 @@ def read_unpacked(file: Path, *, bytes_max: int) -> bytes:
 
 def state_of(row: Row) -> Mapping[str, Shown]:
     """Return the state of a message as a colour with a shape and a word."""
-    return shown.state(row["state"])
+    return safe_text.state(row["state"])
 
 
 async def messages_page(visit: Visit) -> Response:

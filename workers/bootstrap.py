@@ -24,8 +24,8 @@ from workers.factory import management_of, renderer_of, transport_of
 from workers.infrastructure.heartbeat import BEAT_SECONDS, Heartbeat
 from workers.infrastructure.systemd import notify, show_life
 from workers.operator_tools.key_check import refuse_unusable_audit_key
+from workers.recovery.change_records import NotedStore
 from workers.recovery.journal import refuse_unrecovered_backup
-from workers.recovery.notes import NotedStore
 from workers.relay.mail import MailSender
 from workers.relay.publish import OutboxPublisher
 from workers.settings import Settings

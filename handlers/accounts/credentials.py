@@ -18,7 +18,7 @@ from messages.values.identifiers import dea_is_valid
 from messages.values.typed import plain_number, read_npi, split_dea
 from store.accounts import accounts, credentials
 from store.accounts.credentials import CredentialStatus
-from store.reviews import further_numbers
+from store.reviews import additional_dea_numbers
 
 
 @handles(CredentialChanged)
@@ -57,7 +57,7 @@ async def _hold(context: AnyContext, account_id: str, status: CredentialStatus) 
     await credentials.set_number(tx, account_id, kind, status.number)
     if earlier is not None and stays:
         for number in (earlier, status.number):
-            await further_numbers.add(tx, account_id, number, counts_as=earlier)
+            await additional_dea_numbers.add(tx, account_id, number, counts_as=earlier)
     if kind == "dea":
         await recount_prescriber(tx, account_id)
     await record(context, account_id, "number", CAUSES[kind], REGISTER, plain_number(status.number))
@@ -67,7 +67,7 @@ async def _stays_further(context: HandlerContext[CredentialChanged], status: Cre
     """Return whether this is a further DEA number. It becomes the main one only if it is valid and that one has lapsed."""
     tx, account_id = context.tx, context.message.account_id
     assert account_id is not None
-    further = await further_numbers.of_account(tx, account_id) if status.kind == "dea" else ()
+    further = await additional_dea_numbers.of_account(tx, account_id) if status.kind == "dea" else ()
     if plain_number(status.number) not in map(plain_number, further):
         return False
     return not await has_lapsed_dea(context, account_id) or status.lapses_on <= context.today

@@ -13,8 +13,8 @@ from datetime import timedelta
 from pydantic import JsonValue
 
 from handlers.accounts.current_password import AddressState, compare_unless_locked
-from handlers.accounts.factors import open_code, use_code
 from handlers.accounts.lockout import check_not_locked, count_failure, locked
+from handlers.accounts.mfa import open_code, use_code
 from handlers.accounts.passwords import CheckedPassword, warn_of_expiring_password
 from handlers.accounts.sessions import SESSION_OVER, begin, check_still_running, check_unused, new_user, running
 from handlers.accounts.signed_in import terms_to_accept

@@ -12,7 +12,7 @@ from messages.values.typed import plain_number
 from store.accounts import accounts, credentials, numbers, prescriber_numbers
 from store.contract import Transaction
 from store.registration import registrations
-from store.reviews import further_numbers
+from store.reviews import additional_dea_numbers
 
 LABELS: Final = {
     "dea_number": "DEA number",
@@ -41,7 +41,7 @@ async def own_numbers(tx: Transaction, account_id: str) -> list[str]:
     own = [] if registration is None else [*numbers.personal(registration.applicant).values()]
     if held := await credentials.number_of(tx, account_id, "dea"):
         own.append(held)
-    own += await further_numbers.of_account(tx, account_id)
+    own += await additional_dea_numbers.of_account(tx, account_id)
     return list(dict.fromkeys(map(plain_number, own)))
 
 
@@ -71,7 +71,7 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
     if main is None:
         await credentials.set_number(tx, account_id, "dea", number)
     else:  # every earlier review has the number on the form, so it counts for the new number too
-        await further_numbers.add(tx, account_id, number, counts_as=form.dea_number or main)
+        await additional_dea_numbers.add(tx, account_id, number, counts_as=form.dea_number or main)
     await recount_prescriber(tx, account_id)
 
 
@@ -79,4 +79,4 @@ async def recount_prescriber(tx: Transaction, account_id: str) -> None:
     """Mark the patients whose treatments may change, after a change of an account's numbers or of its approved name."""
     await prescriber_numbers.rematch_account(tx, account_id)
     if main_number := await credentials.number_of(tx, account_id, "dea"):  # Earlier reviews count for it too.
-        await further_numbers.recount(tx, [main_number])
+        await additional_dea_numbers.recount(tx, [main_number])

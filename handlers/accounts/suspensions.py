@@ -11,7 +11,7 @@ from store.accounts import accounts, change_requests, delegates, prescriber_numb
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential, Kind
 from store.accounts.suspensions import Cause, Change
-from store.reviews import further_numbers
+from store.reviews import additional_dea_numbers
 
 REGISTER = "licensing register"
 CLOCK = "date"
@@ -40,7 +40,9 @@ async def set_state(context: Context, account: Account, state: State) -> None:
         for request in await change_requests.open_of(context.tx, account.account_id):
             await end_request(context, account, request, "withdrawn")
     if {account.state, state} != {"active", "suspended"}:  # only the numbers of an open account count as one
-        await further_numbers.recount(context.tx, await further_numbers.of_account(context.tx, account.account_id))
+        await additional_dea_numbers.recount(
+            context.tx, await additional_dea_numbers.of_account(context.tx, account.account_id)
+        )
         await prescriber_numbers.rematch_account(context.tx, account.account_id)
     if "active" not in (account.state, state) or not context.programme.roles.named(account.role).delegates:
         return

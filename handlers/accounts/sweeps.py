@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from datetime import date, time, timedelta
 from functools import partial
 
-from handlers.accounts.factors import encrypt_to_newest_key
+from handlers.accounts.mfa import encrypt_to_newest_key
 from handlers.accounts.passwords import warn_of_expiring_password
 from handlers.accounts.states import CREDENTIALS
 from handlers.accounts.suspensions import CLOCK, apply_credentials, end_suspension

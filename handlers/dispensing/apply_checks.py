@@ -10,8 +10,8 @@ from functools import cache, cached_property
 from handlers.dispensing.json_records import LIST_VERSION
 from handlers.dispensing.parsing import Detail, ReadSubmission, Run
 from handlers.dispensing.register_checks import OUTDATED, REPORTED_TWICE, UNKNOWN_VOIDED, RegisterChecks, Source
-from messages.asap.faults import Fault, Finding, Ledger, Subject, printable
 from messages.asap.report import FileReport
+from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, printable
 from messages.record_layout import with_json_names
 from store.dispensing.dispensations import Content, Identity, with_marks
 from store.dispensing.submissions import OpenError, correction_key

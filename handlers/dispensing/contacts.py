@@ -12,8 +12,8 @@ from handlers.dispensing.reports import number_of
 from handlers.dispensing.submissions import store_submission, unknown_dispenser
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from messages.asap.faults import shown
 from messages.asap.report import FileReport, PharmacyCounts
+from messages.asap.validation_errors import shown
 from messages.asap.values import Pharmacy, ZeroReport
 from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
 from messages.message import normalise_address

@@ -5,7 +5,7 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Mapping, Sequence
 
-from messages.asap.faults import Finding
+from messages.asap.validation_errors import Finding
 from store.contract import Transaction
 from store.dispensing import repeats
 from store.dispensing.dispensations import Content

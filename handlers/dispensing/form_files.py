@@ -15,7 +15,7 @@ from handlers.dispensing.parsing import ReadSubmission
 from handlers.dispensing.register_checks import UNKNOWN_REVISED, UNKNOWN_VOIDED, checks_and_sources
 from handlers.dispensing.reports import mail_reports, result_of
 from handlers.outcomes import Refuse
-from messages.asap.faults import Finding, Ledger, printable
+from messages.asap.validation_errors import Finding, Ledger, printable
 from store.contract import Transaction
 from store.dispensing import dispensations, submissions
 

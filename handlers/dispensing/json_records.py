@@ -13,12 +13,12 @@ from handlers.dispensing.parsing import Detail, ReadSubmission, check_rules, ope
 from handlers.program.policy import Policy
 from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
-from messages.asap.faults import Finding, Ledger, Subject, printable
 from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
-from messages.asap.plain import padding, plain_value
+from messages.asap.normalization import padding, plain_value
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.asap.table import clean_values
+from messages.asap.validation_errors import Finding, Ledger, Subject, printable
 from messages.asap.values import ContentDigest, Memo, Pharmacy, Status, canonical_quantity, iso_date
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
 from messages.record_layout import JSON_NAMES, VERSION, folded, to_segment, to_segments

@@ -12,19 +12,19 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from handlers.dispensing.salvage import SalvagedFile, salvage_file
-from handlers.patients.by_sound import patients_by_sound
+from handlers.patients.phonetic_index import patients_by_sound
 from handlers.program.policy import Policy
-from messages.asap.faults import Fault
 from messages.asap.fields import species_of
 from messages.asap.reader import Reading
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules, Setting
+from messages.asap.validation_errors import Fault
 from messages.asap.values import NUMBER_MAX, Memo, Pharmacy, Record, Status, ZeroReport
 from messages.values.identifiers import prescribing_number
 from store.contract import as_text
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
-from store.dispensing.unread_persons import Packed
+from store.dispensing.unprojected_patients import Packed
 
 _KNOWN_BY = {"PHA01", "PHA02", "PHA03"}  # the numbers of a dispenser
 

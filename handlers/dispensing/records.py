@@ -37,8 +37,8 @@ from handlers.dispensing.revised_quantities import find_revised_quantities
 from handlers.dispensing.submissions import unknown_dispenser
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import handles
-from messages.asap.faults import Fault, Finding, Ledger, Subject, pharmacy_label
 from messages.asap.severities import CheckRules
+from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, pharmacy_label
 from messages.dispensation import DispensationRecordSubmitted
 from messages.errors import FieldFault
 from messages.files.text import text_of

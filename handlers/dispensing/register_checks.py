@@ -17,9 +17,9 @@ from handlers.dispensing.exemptions import FACILITY_OF_TYPE, exemption_of, is_re
 from handlers.dispensing.parsing import Detail
 from handlers.program.dates import day_text
 from handlers.program.policy import Policy
-from messages.asap.faults import Finding
 from messages.asap.fields import NO_FINDINGS
 from messages.asap.severities import CheckRules
+from messages.asap.validation_errors import Finding
 from messages.asap.values import Pharmacy
 from store.contract import Transaction
 from store.dispensing import dispensers, drugs

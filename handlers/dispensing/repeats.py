@@ -13,8 +13,8 @@ from typing import Any
 from handlers.context import AnyContext
 from handlers.dispensing.parsing import ReadSubmission
 from handlers.dispensing.register_checks import Source
-from messages.asap.faults import Fault
 from messages.asap.report import FileReport
+from messages.asap.validation_errors import Fault
 from store.contract import as_moment, as_text
 from store.dispensing import repeats
 from store.dispensing.dispensations import Content, Counts

@@ -14,9 +14,9 @@ from handlers.dispensing.parsing import ReadSubmission
 from handlers.dispensing.register_checks import Source
 from handlers.outcomes import Done, Refuse
 from handlers.program.dates import moment_text
-from messages.asap.faults import Fault, pharmacy_label, printable
-from messages.asap.form_words import words_of
+from messages.asap.form_messages import words_of
 from messages.asap.report import FileReport, Form, PharmacyCounts
+from messages.asap.validation_errors import Fault, pharmacy_label, printable
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileUploaded
 from messages.message import normalise_address
@@ -24,7 +24,7 @@ from store.dispensing import dispensers, publishers
 from store.dispensing.dispensations import Counts
 
 _PHARMACIES_MAX = 5000
-"""A notice cannot have more rows (notifier/facts.py). No submitter reports for more pharmacies."""
+"""A notice cannot have more rows (notifier/template_variables.py). No submitter reports for more pharmacies."""
 
 
 def result_of(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:

@@ -10,7 +10,7 @@ from typing import Final
 
 from handlers.dispensing.register_checks import REPORTED_TWICE
 from handlers.patients.keys import Person, patient_key
-from messages.asap.faults import Finding
+from messages.asap.validation_errors import Finding
 from store.contract import Transaction
 from store.dispensing import dispensations, drugs, repeats
 from store.dispensing.dispensations import Identity

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from itertools import chain, islice
 from typing import Final
 
-from messages.asap.faults import Finding
 from messages.asap.frame import open_frame
 from messages.asap.severities import CheckRules
+from messages.asap.validation_errors import Finding
 from messages.asap.values import NUMBER_MAX, iso_date
 from messages.errors import Malformed
 from messages.files.archives import ArchiveLimits, only_file_of

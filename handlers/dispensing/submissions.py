@@ -34,11 +34,11 @@ from handlers.dispensing.revised_quantities import find_duplicates
 from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
-from messages.asap.faults import Finding, Ledger
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
+from messages.asap.validation_errors import Finding, Ledger
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
-from store.dispensing import dispensations, other_numbers, registrants, submissions, unread_persons
+from store.dispensing import dispensations, other_numbers, registrants, submissions, unprojected_patients
 from store.dispensing.dispensations import Counts
 from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.order import Order, Said
@@ -93,7 +93,7 @@ async def store_submission(
     await receipts.keep_header(tx, context.seq, read.made_at, received_at=context.received_at)
     counts = [settled.counts(place) for place in range(len(sources))]
     await _store_runs(context, read.rules, after, counts)
-    await unread_persons.add(tx, read.patients, seq=context.seq)
+    await unprojected_patients.add(tx, read.patients, seq=context.seq)
     if form == "void":
         count, found = await _void_transaction(context, read, before, contact)
         after.note_void(found, voided=count.voided)

@@ -21,7 +21,7 @@ from store.dispensing.submissions import UncorrectedSubmission
 
 _FAULT_FACTS = ("check", "prescription", "fill_date", "field", "message", "for_vendor")
 _ROWS_MAX = 5000
-"""A notification cannot have more rows (notifier/facts.py)."""
+"""A notification cannot have more rows (notifier/template_variables.py)."""
 
 
 @daily("07:00", waits_for_reports=True)

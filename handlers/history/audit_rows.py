@@ -13,7 +13,7 @@ from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.names import repaired
 from handlers.patients.namesakes import Entry
 from handlers.patients.persons import Known, entries_of, known_with
-from handlers.patients.unread_records import Unread
+from handlers.patients.unprojected_records import Unread
 from messages.history import Animal
 from messages.history_report import AuditedAct, AuditedSearch, OwnFills, Similar
 from store.accounts import accounts

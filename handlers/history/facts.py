@@ -13,7 +13,7 @@ from typing import Final
 from handlers.drugs.products import is_buprenorphine, is_gabapentinoid
 from handlers.history.supplies import Dispensed
 from handlers.patients.keys import Person, patient_key
-from handlers.patients.unread_records import Unread
+from handlers.patients.unprojected_records import Unread
 from handlers.program.dates import counted
 from handlers.reviews.assessment import Assessed, Span
 from handlers.reviews.projection import record_in

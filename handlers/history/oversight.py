@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from handlers.history.audit_rows import typed_names
-from handlers.patients.forms import form_of_names
 from handlers.patients.keys import KEY_DIGITS, Person, key_and_part, patient_key
 from handlers.patients.model import Counts, Form, compare
+from handlers.patients.name_variants import form_of_names
 from handlers.patients.persons import entries_of, known_with, owned_by
-from handlers.patients.unread_records import Unread
+from handlers.patients.unprojected_records import Unread
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from messages.history_report import Access, PostedAlert

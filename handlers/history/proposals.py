@@ -16,8 +16,8 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import key_and_part, part_of
 from handlers.patients.model import Counts, best_of
 from handlers.patients.namesakes import entries_in, forms_in, namesakes
-from handlers.patients.rarity import read_counts
 from handlers.patients.search import Search
+from handlers.patients.value_frequencies import read_counts
 from handlers.program.policy import Policy
 from handlers.registry import handles
 from messages.history_report import Proposal, ProposedPerson

@@ -8,10 +8,10 @@ from datetime import date, datetime
 from typing import Final
 
 from handlers.outcomes import Refuse
+from handlers.patients.normalization import identity_in
 from handlers.patients.originals import Original, read_original
 from handlers.patients.persons import owned_by
-from handlers.patients.unread_records import Unread
-from handlers.patients.written_forms import identity_in
+from handlers.patients.unprojected_records import Unread
 from handlers.program.policy import Policy
 from handlers.reviews.attribution import attribute_rows, read_number_pair
 from handlers.reviews.projection import record_in

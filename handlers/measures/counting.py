@@ -9,13 +9,13 @@ from functools import partial
 from typing import Final, Protocol, TypeVar
 
 from handlers.measures.fills import Fill, fills_of
-from handlers.measures.hiding import Place, Totals
 from handlers.measures.pages import Page, read_page, window_of
 from handlers.measures.patients import measures_of
 from handlers.measures.prescribers import Prescribers
 from handlers.measures.quarters import Quarter
 from handlers.measures.readiness import check_no_rebuild, check_ready
 from handlers.measures.results import MEASURES, Cell, Figures, NotMeasurable, Number
+from handlers.measures.small_cells import Place, Totals
 from handlers.program.policy import Policy
 from messages.values.sentences import joined
 from store.contract import Transaction

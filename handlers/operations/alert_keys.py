@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from handlers.operations.need_help import HELP
+from handlers.operations.alert_help import HELP
 from store.operations.intake import check_of
 
 COMPONENT_FAILS: Final = "part_fails"

@@ -11,8 +11,8 @@ from pydantic import JsonValue
 
 from handlers.context import Context
 from handlers.digest import DigestContext, keep_rows, sections
-from handlers.operations import needs
-from handlers.operations.need_help import HELP
+from handlers.operations import operator_alerts
+from handlers.operations.alert_help import HELP
 from handlers.rights.administrators import administrators_to_tell
 from handlers.sweeps import ChoreSweep, change, daily, every
 from store.messaging import sealings
@@ -97,11 +97,12 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """E-mail the operators on call what needs them at once."""
     people = context.programme.operators_on_call
     if people:
-        seen = await needs.look(context.tx, context.policy, context.now)
+        seen = await operator_alerts.look(context.tx, context.policy, context.now)
         urgent = [need for need in seen.needs if need.urgency == "now"]
         names, told = {need.name for need in urgent}, await alarms.told(context.tx)
         is_starting = not any(
-            "scheduler" in one.roles and one.started_at + _STARTING <= context.now <= one.seen_at + needs.SILENT
+            "scheduler" in one.roles
+            and one.started_at + _STARTING <= context.now <= one.seen_at + operator_alerts.SILENT
             for one in seen.status.processes
         )
         for name in sorted(names - told):

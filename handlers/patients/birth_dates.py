@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from handlers.patients.clues import clues_of, phone_of
+from handlers.patients.blocking_keys import clues_of, phone_of
 from handlers.patients.names import sounds_of
 from handlers.patients.namesakes import Entry, differing
-from handlers.patients.written_forms import identity_in
+from handlers.patients.normalization import identity_in
 from store.contract import Transaction
-from store.patients import clues, identities
+from store.patients import blocking_keys, identities
 from store.patients.identities import Identity
 
 _FORMS_MAX: Final = 200
@@ -34,7 +34,7 @@ async def keys_to_compare(tx: Transaction, own: Sequence[Entry], unread: Collect
     near = {one.patient_key for one in found if one.zip in zips or (telling and len(found) <= _FEW)}
     far = {one.patient_key: one.born_on for one in found if one.patient_key not in near}
     wanted = {clue for born_on in set(far.values()) for one in telling for clue in clues_of(one, born_on)}
-    holders = {one.holder for one in await clues.holders(tx, wanted)} if wanted else set()
+    holders = {one.holder for one in await blocking_keys.holders(tx, wanted)} if wanted else set()
     unknown = {one.patient_key for one in unread if telling} & far.keys() - holders
     return [*sorted(holders & far.keys()), *sorted(near), *sorted(unknown)]
 

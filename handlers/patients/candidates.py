@@ -6,14 +6,14 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from handlers.patients.by_sound import sound_number
 from handlers.patients.keys import Person
 from handlers.patients.model import Counts
 from handlers.patients.names import sounds_of
 from handlers.patients.namesakes import Entry, differing
+from handlers.patients.normalization import identity_in, identity_of
 from handlers.patients.persons import Known, known_with
-from handlers.patients.unread_records import Unread
-from handlers.patients.written_forms import identity_in, identity_of
+from handlers.patients.phonetic_index import sound_number
+from handlers.patients.unprojected_records import Unread
 from store.contract import Transaction
 from store.patients import identities
 from store.patients.identities import Identity

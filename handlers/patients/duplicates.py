@@ -14,17 +14,17 @@ from functools import partial
 from typing import Final
 
 from handlers.patients import model
-from handlers.patients.clues import Form, Noticed, notice_in
-from handlers.patients.forms import form_of_identity
+from handlers.patients.blocking_keys import Form, Noticed, notice_in
 from handlers.patients.keys import Person, patient_key, short_zip
 from handlers.patients.model import Counts, Verdict, best_of, compare, may_reach
+from handlers.patients.name_variants import form_of_identity
 from handlers.patients.names import sound_of, sounds_of
 from handlers.patients.namesakes import differing_in
-from handlers.patients.rarity import read_counts
 from handlers.patients.search import persons_of
+from handlers.patients.value_frequencies import read_counts
 from store.contract import Transaction
 from store.history import fills
-from store.patients import clues, identities, proposals, value_counts
+from store.patients import blocking_keys, identities, proposals, value_counts
 from store.patients.identities import Identity
 from store.reviews import projection_progress, spans, treatments
 from store.reviews.spans import Position, Span
@@ -118,7 +118,7 @@ async def _propose(
 
 
 async def _note_compared(tx: Transaction, result: Comparison) -> None:
-    await clues.add(tx, result.noticed.clues)
+    await blocking_keys.add(tx, result.noticed.clues)
     await identities.note_compared(tx, result.sounds)
     await spans.move_to(tx, "proposals", result.end or Position(result.upto + 1))
 

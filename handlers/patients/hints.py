@@ -6,18 +6,18 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from handlers.patients.birth_dates import has_same_name, keys_to_compare
+from handlers.patients.blocking_keys import clues_of
 from handlers.patients.candidates import Candidates, best_first, identities_in
-from handlers.patients.clues import clues_of
-from handlers.patients.forms import form_of_identity
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.matches import Match, match_of
 from handlers.patients.matching import POINTS_MIN, Names, Wanted, animal_points, is_similar_name
 from handlers.patients.model import Form, Likeness, Verdict, best_of, compare, may_reach
+from handlers.patients.name_variants import form_of_identity
 from handlers.patients.namesakes import Entry, differing, entries_in, forms_in
+from handlers.patients.normalization import identity_in
 from handlers.patients.persons import Known, entries_of
-from handlers.patients.rarity import read_counts
-from handlers.patients.written_forms import identity_in
-from store.patients import clues, proposals
+from handlers.patients.value_frequencies import read_counts
+from store.patients import blocking_keys, proposals
 from store.patients.identities import Identity
 
 
@@ -155,7 +155,9 @@ class Hints:
         )
         scored = [(False, verdict.stranger, one) for one, verdict in verdicts if may_reach(verdict, "weak")]
         own_clues = {clue for one in differing(own) for clue in clues_of(one)}
-        holders = [one.holder for one in await clues.holders(self._candidates.tx, own_clues)] if own_clues else []
+        holders = (
+            [one.holder for one in await blocking_keys.holders(self._candidates.tx, own_clues)] if own_clues else []
+        )
         new = differing(entries_in(self._candidates.unread.rows)) if own_clues else ()
         holders += [one.key for one in new if own_clues & clues_of(one)]
         await self._candidates.read([*holders, *(one.patient_key for *_, one in best_first(scored))])

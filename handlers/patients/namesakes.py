@@ -13,9 +13,9 @@ from functools import cache, lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from handlers.patients.forms import phone_in, street_in
 from handlers.patients.keys import Person, is_animal, part_of, patient_key, short_zip
 from handlers.patients.model import Counts, Form, Verdict, compare
+from handlers.patients.name_variants import phone_in, street_in
 from handlers.patients.names import all_words, generation_of, name_words, repaired, surname
 from handlers.patients.originals import Original, patient_text, read_original
 from messages.asap.fields import PLACEHOLDERS, species_of

@@ -9,7 +9,7 @@ from functools import cache, partial
 from typing import Any, Final
 
 from messages.asap.escapes import ESCAPE, Escapes
-from messages.asap.plain import BLANKS, plain_value
+from messages.asap.normalization import BLANKS, plain_value
 from messages.asap.values import iso_date
 from messages.files.text import UTF_8
 from messages.record_layout import JSON_NAMES

@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from handlers.patients.forms import street_in
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.lookup import PatientLookup, concerned_by
 from handlers.patients.model import Counts, Form
+from handlers.patients.name_variants import street_in
 from handlers.patients.namesakes import (
     Entry,
     Group,
@@ -26,8 +26,8 @@ from handlers.patients.namesakes import (
     forms_in,
     persons_in,
 )
-from handlers.patients.rarity import read_counts
-from handlers.patients.unread_records import Unread
+from handlers.patients.unprojected_records import Unread
+from handlers.patients.value_frequencies import read_counts
 from store.contract import Row, Transaction
 from store.history import fills
 from store.patients import patients, proposals

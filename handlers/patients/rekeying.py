@@ -15,8 +15,8 @@ from typing import Final
 from handlers.patients.keys import Person, former_key, is_animal, part_of, patient_key
 from handlers.patients.names import repaired, sounds_of, surname
 from handlers.patients.namesakes import animal_in
+from handlers.patients.normalization import identity_of
 from handlers.patients.originals import read_original
-from handlers.patients.written_forms import identity_of
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
 from store.patients import identities, patients, proposals, rekeying

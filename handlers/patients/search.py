@@ -8,18 +8,18 @@ from datetime import datetime
 from typing import Final
 
 from handlers.patients.candidates import Candidates, best_first, identities_in
-from handlers.patients.forms import form_of_identity, form_of_names
 from handlers.patients.hints import Hints
 from handlers.patients.keys import KEY_DIGITS, part_of, short_zip
 from handlers.patients.matches import Match, match_of
 from handlers.patients.matching import POINTS_MIN, Names, Wanted, animal_points, is_exact
 from handlers.patients.model import LISTED_BITS, Form, compare, is_other_middle_name
+from handlers.patients.name_variants import form_of_identity, form_of_names
 from handlers.patients.names import generation_of
 from handlers.patients.namesakes import Entry, differing, middle_words
+from handlers.patients.normalization import identity_in
 from handlers.patients.persons import Known, entries_of
-from handlers.patients.rarity import read_counts
-from handlers.patients.unread_records import Unread
-from handlers.patients.written_forms import identity_in
+from handlers.patients.unprojected_records import Unread
+from handlers.patients.value_frequencies import read_counts
 from messages.history import Animal, Criteria
 from store.contract import Row, Transaction
 from store.patients import patients

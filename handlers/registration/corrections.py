@@ -35,7 +35,7 @@ from store.accounts.credentials import Kind
 from store.contract import Transaction
 from store.registration import registrations
 from store.registration.registrations import Registration
-from store.reviews import further_numbers
+from store.reviews import additional_dea_numbers
 
 _Values = Mapping[str, str | None]
 _NUMBERS: Final = frozenset(LABELS) - {"first_name", "last_name"}
@@ -120,7 +120,7 @@ async def apply_correction(context: Context, account: Account, message: AccountC
         renamed = message.model_dump(include={"account_id", "first_name", "last_name"})
         await accounts.set_profile(tx, account, AccountProfileChanged(**renamed))
     for number in plan.dropped:
-        await further_numbers.remove(tx, account.account_id, number)
+        await additional_dea_numbers.remove(tx, account.account_id, number)
     kinds = {kind: value for kind, name in NUMBER_FIELDS.items() if (value := plan.changed.get(name))}
     for kind, number in kinds.items():
         await _hold(tx, account.account_id, kind, number, was=plan.old[NUMBER_FIELDS[kind]])
@@ -181,7 +181,8 @@ async def _further_numbers(context: Context, message: AccountCorrected) -> list[
     """Return the further DEA numbers to remove, as records have them."""
     main = await credentials.number_of(context.tx, message.account_id, "dea")
     further = {
-        plain_number(number): number for number in await further_numbers.of_account(context.tx, message.account_id)
+        plain_number(number): number
+        for number in await additional_dea_numbers.of_account(context.tx, message.account_id)
     }
     wanted = set(map(plain_number, message.removed_dea_numbers))
     if main in wanted or wanted - further.keys():
@@ -194,7 +195,7 @@ async def _hold(tx: Transaction, account_id: str, kind: Kind, number: str, *, wa
     wrong = {plain_number(was or ""), await credentials.number_of(tx, account_id, kind)} - {plain_number(number)}
     await credentials.set_number(tx, account_id, kind, number)
     if kind == "dea":
-        for further in await further_numbers.of_account(tx, account_id):
+        for further in await additional_dea_numbers.of_account(tx, account_id):
             if plain_number(further) in wrong:
-                await further_numbers.remove(tx, account_id, further)
-        await further_numbers.count_as(tx, account_id, number)
+                await additional_dea_numbers.remove(tx, account_id, further)
+        await additional_dea_numbers.count_as(tx, account_id, number)

@@ -20,7 +20,7 @@ from handlers.patients.originals import Original, read_original
 from store.accounts import prescriber_numbers
 from store.accounts.prescriber_numbers import AccountMatch, NumberPair
 from store.contract import Row, Transaction
-from store.reviews import further_numbers, supplies
+from store.reviews import additional_dea_numbers, supplies
 from store.reviews.treatments import PatientRecord, RecordKey
 
 
@@ -47,7 +47,7 @@ def read_number_pair(row: Row) -> NumberPair:
 
 async def attribute_records(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
     """Return records that the projection has read, in the same order, with one number for all records of an account."""
-    return await further_numbers.by_person(tx, await attribute_by_npi(tx, records))
+    return await additional_dea_numbers.by_person(tx, await attribute_by_npi(tx, records))
 
 
 async def attribute_by_npi(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
@@ -72,7 +72,7 @@ async def attribute_rows(
     if matches:
         texts = {record.key: row["original"] for record, row in zip(records, rows, strict=True)}
         records = _apply_matches(records, texts, sorted(matches))
-    return await further_numbers.by_person(tx, records)
+    return await additional_dea_numbers.by_person(tx, records)
 
 
 def _apply_matches(

@@ -12,7 +12,7 @@ from operator import itemgetter
 from typing import TypeVar
 
 from handlers.patients.names import sounds_of
-from handlers.patients.written_forms import identity_in
+from handlers.patients.normalization import identity_in
 from handlers.reviews.projection import record_in
 from store.accounts.prescriber_numbers import NumberPair
 from store.patients.identities import IdentityRow

@@ -20,8 +20,8 @@ from handlers.patients.lookup import PatientLookup, concerned_by
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import switched_on
-from handlers.reviews.crossings import crossings_with_bases, find_recount_days, rules_of
 from handlers.reviews.schedules import Supplied, with_schedules
+from handlers.reviews.threshold_crossings import crossings_with_bases, find_recount_days, rules_of
 from handlers.reviews.treatments import course_of, join, plus, with_reviews
 from store.contract import Row, Transaction
 from store.patients import alerts, patients, proposals

@@ -7,7 +7,7 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.lookup import named, person_in
 from handlers.patients.persons import known_with
-from handlers.patients.unread_records import Unread
+from handlers.patients.unprojected_records import Unread
 from handlers.registry import handles
 from handlers.rights.refused_queries import note_refusal
 from handlers.rights.users import actor_of

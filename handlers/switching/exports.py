@@ -26,7 +26,7 @@ from messages.sheets.sheet import Sheet
 from messages.values.typed import plain_number
 from store.contract import Row, Transaction, as_moment
 from store.dispensing import dispensers, registrants
-from store.reviews import further_numbers
+from store.reviews import additional_dea_numbers
 from store.switching import exports
 from store.switching.exports import Query
 
@@ -105,7 +105,10 @@ async def _account(tx: Transaction, row: Row, policy: Policy) -> list[str]:
     for credential, number in (await exports.numbers_of(tx, account_id)).items():
         if number != plain_number(values.get(f"{credential}_number") or ""):
             values[f"{credential}_number"] = number
-    further, main = await further_numbers.of_account(tx, account_id), plain_number(values.get("dea_number") or "")
+    further, main = (
+        await additional_dea_numbers.of_account(tx, account_id),
+        plain_number(values.get("dea_number") or ""),
+    )
     values["further_dea_numbers"] = [number for number in further if plain_number(number) != main]
     if row["state"] == "suspended":
         values["suspended_for"], values["suspended_until"] = await exports.suspension_of(tx, account_id)

@@ -25,18 +25,18 @@ from handlers.switching.key_conflicts import FillRow, KeyConflicts
 from handlers.switching.tally import RowRefused, Tally
 from messages.asap.blocks import read_pharmacy
 from messages.asap.escapes import ESCAPE, Escapes
-from messages.asap.faults import Finding, Ledger
 from messages.asap.frame import Frame
 from messages.asap.records import Patient, RecordReader
 from messages.asap.severities import CheckRules
 from messages.asap.stream import OLD_VERSION
+from messages.asap.validation_errors import Finding, Ledger
 from messages.asap.values import NUMBER_MAX, Memo, Pharmacy, Record
 from messages.files.text import UTF_8
 from messages.import_ import FillsContained, ImportFills, RefusedRow, joined_periods
 from messages.record_layout import JSON_NAMES
 from messages.values.person_names import placeholder_names
 from store.contract import as_moment
-from store.dispensing import dispensations, other_numbers, registrants, unread_persons
+from store.dispensing import dispensations, other_numbers, registrants, unprojected_patients
 from store.dispensing.dispensations import Content, with_marks
 from store.dispensing.extracts import IMPORTED, real_time_of, said_at_of
 from store.dispensing.registrants import Registrant, registrant_of
@@ -67,7 +67,7 @@ class ReadFills:
     pharmacies: Sequence[Pharmacy]
     runs: Sequence[Run]
     refused: Sequence[RefusedRow]
-    patients: unread_persons.Packed = ()
+    patients: unprojected_patients.Packed = ()
 
 
 def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills:
@@ -207,7 +207,7 @@ async def _store(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
         contents = _marked(run, checks, sources[run.pharmacy], context.message.exemptions)
         rows += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
     tally = await _store_rows(context, rows)
-    await unread_persons.add(context.tx, read.patients, seq=context.seq)
+    await unprojected_patients.add(context.tx, read.patients, seq=context.seq)
     particulars = [_registrant(named[place], numbers[place][0], sources[place]) for place in sorted(named)]
     await registrants.update(context.tx, [(registrant, read.said_at, context.seq) for registrant in particulars])
     tally.contained = _describe_batch(read, rows, numbers)

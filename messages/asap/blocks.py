@@ -9,11 +9,11 @@ from datetime import date
 from typing import Final, NamedTuple
 
 from messages.asap.dispensing import VOID
-from messages.asap.faults import Finding, Ledger, pharmacy_label, printable
 from messages.asap.frame import Frame
 from messages.asap.records import Patient, RecordReader
 from messages.asap.report import PharmacyCounts
 from messages.asap.severities import CheckRules
+from messages.asap.validation_errors import Finding, Ledger, pharmacy_label, printable
 from messages.asap.values import Header, Memo, Pharmacy, Record, ZeroReport
 
 _PERIOD = re.compile(r"\s*#([0-9]{8})#-#([0-9]{8})#")

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from messages.asap.faults import Finding, described, shown_code
 from messages.asap.fields import FieldChecks
 from messages.asap.severities import CheckRules
+from messages.asap.validation_errors import Finding, described, shown_code
 from messages.asap.values import NUMBER_MAX, Memo, canonical_quantity
 from messages.values.identifiers import is_digits, normalise_ndc
 

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import date
 from types import MappingProxyType
 
-from messages.asap.faults import Finding, described, shown, shown_code
 from messages.asap.table import Field, table
+from messages.asap.validation_errors import Finding, described, shown, shown_code
 from messages.asap.values import NUMBER_MAX, Memo, is_time
 from messages.values.animal_names import is_animal_name
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from datetime import UTC, timedelta
 
 from messages.asap.escapes import ESCAPE, Escapes
-from messages.asap.faults import Finding, Ledger, described, shown, shown_code
 from messages.asap.severities import CheckRules
 from messages.asap.table import VERSIONS
+from messages.asap.validation_errors import Finding, Ledger, described, shown, shown_code
 from messages.asap.values import Header, is_time, iso_date
 from messages.files.text import UTF_8, WINDOWS_1252, decode, encode
 

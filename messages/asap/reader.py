@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from messages.asap.blocks import Blocks
-from messages.asap.faults import Fault, Finding, Ledger, printable
 from messages.asap.frame import Frame, open_frame, read_header
 from messages.asap.report import FileReport, Form
 from messages.asap.severities import CheckRules
 from messages.asap.structure import Structure
+from messages.asap.validation_errors import Fault, Finding, Ledger, printable
 from messages.asap.values import Header, Pharmacy, Record, ZeroReport
 from messages.errors import Malformed
 from messages.files.archives import ArchiveLimits, only_file_of

@@ -13,12 +13,12 @@ from typing import Final, NamedTuple
 
 from messages.asap.dispensing import NDC, VOID, DispensingChecks, small_number
 from messages.asap.escapes import HIDDEN, Escapes
-from messages.asap.faults import Fault, Finding, Ledger, Subject, printable
 from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
 from messages.asap.frame import Frame
-from messages.asap.plain import padding, plain_fields
+from messages.asap.normalization import padding, plain_fields
 from messages.asap.severities import CheckRules
 from messages.asap.table import clean, table
+from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, printable
 from messages.asap.values import Memo, Pharmacy, Record, Status, iso_date
 
 _STATUSES: Final[dict[str, Status]] = {"00": "new", "01": "revise", "02": "void"}

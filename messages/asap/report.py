@@ -10,7 +10,7 @@ from typing import Literal, cast
 from pydantic import JsonValue
 
 from messages.answer import Status, status_of
-from messages.asap.faults import Fault
+from messages.asap.validation_errors import Fault
 
 Form = Literal["records", "zero_report", "test", "void", "failed"]
 """The form of a file: records, only zero reports, a test, a void of a whole transaction, or failed as a whole."""

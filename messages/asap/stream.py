@@ -13,9 +13,9 @@ from itertools import chain
 from typing import IO, Final, NamedTuple
 
 from messages.asap.escapes import ESCAPE, HIDDEN, Escapes
-from messages.asap.faults import Finding
 from messages.asap.frame import Frame, open_frame
 from messages.asap.table import VERSIONS
+from messages.asap.validation_errors import Finding
 from messages.asap.values import Header
 from messages.errors import Malformed
 from messages.files.text import decode, encode, encoding_of

@@ -6,10 +6,10 @@ import re
 from collections.abc import Mapping
 from types import MappingProxyType
 
-from messages.asap.faults import Finding, Ledger, described, shown
 from messages.asap.frame import Frame
 from messages.asap.severities import CheckRules
 from messages.asap.table import table
+from messages.asap.validation_errors import Finding, Ledger, described, shown
 from messages.asap.values import NUMBER_MAX, ContentDigest, Header
 from messages.values.identifiers import is_digits
 

@@ -10,7 +10,7 @@ from decimal import Decimal
 from hashlib import blake2b
 from typing import Literal, NamedTuple, TypeVar
 
-from messages.asap.faults import Fault, pharmacy_label
+from messages.asap.validation_errors import Fault, pharmacy_label
 from messages.values.identifiers import FIRST_YEAR, is_digits
 
 Status = Literal["new", "revise", "void"]

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from store.accounts import credentials, numbers
 from store.contract import Row, Transaction
-from store.reviews import further_numbers, reviews
+from store.reviews import additional_dea_numbers, reviews
 
 NumberPair = tuple[str, str]
 """A DEA number, with its suffix if it has one, and an NPI that a record has together."""
@@ -47,7 +47,7 @@ async def add_pairs(tx: Transaction, pairs: Collection[NumberPair]) -> None:
     await numbers.lock(tx)  # An account that is being opened would not see these pairs, and we would not see it.
     matches = await match_accounts(tx, pairs)
     await tx.insert_all("prescriber_numbers.put", matches)
-    await further_numbers.recount(tx, sorted({match.dea for match in matches if match.counts_as}))
+    await additional_dea_numbers.recount(tx, sorted({match.dea for match in matches if match.counts_as}))
 
 
 async def rematch_account(tx: Transaction, account_id: str) -> None:
@@ -84,7 +84,7 @@ async def _rematch(tx: Transaction, stored: Sequence[AccountMatch]) -> None:
             reassigned_numbers.add(new_match.dea)
     if changed:
         await tx.insert_all("prescriber_numbers.put", sorted(changed))
-        await further_numbers.recount(tx, sorted(reassigned_numbers))
+        await additional_dea_numbers.recount(tx, sorted(reassigned_numbers))
 
 
 async def load_npi_matches(tx: Transaction, dea_numbers: Collection[str]) -> list[AccountMatch]:
@@ -146,10 +146,10 @@ async def _find_npi_holders(tx: Transaction, npis: Collection[str]) -> dict[str,
 async def _find_main_number(tx: Transaction, account_id: str) -> str:
     """Return the number under which the records with an account's own DEA number are counted. Without any, it is the NPI."""
     own_numbers = await reviews.numbers_of(tx, account_id)
-    held_number = further_numbers.as_reported(await credentials.number_of(tx, account_id, "dea") or "")
+    held_number = additional_dea_numbers.as_reported(await credentials.number_of(tx, account_id, "dea") or "")
     candidates = (held_number, own_numbers.dea, *own_numbers.others, own_numbers.npi)
     number = next(candidate for candidate in candidates if candidate in own_numbers)
-    main_numbers = await further_numbers.counted_as(tx, [number])
+    main_numbers = await additional_dea_numbers.counted_as(tx, [number])
     return main_numbers.get(number, number)
 
 

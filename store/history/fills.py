@@ -11,8 +11,8 @@ from datetime import date, datetime
 from itertools import pairwise
 
 from store.contract import Row, Transaction, as_moment
-from store.dispensing import unread_persons
-from store.dispensing.unread_persons import Written
+from store.dispensing import unprojected_patients
+from store.dispensing.unprojected_patients import Written
 from store.reviews.treatments import RecordKey, month_of, months
 
 UNREAD_MAX = 5000
@@ -165,9 +165,9 @@ async def patients_of_sound(tx: Transaction, among: Searched, sound: int) -> Seq
     seqs, spans = among.seqs, among.spans
     # On PostgreSQL a file may have been committed since. A span would read it whole.
     if spans and among.missing is None:
-        seqs = sorted({*seqs, *await unread_persons.messages(tx, most=SEARCHED_MAX + 1)})
+        seqs = sorted({*seqs, *await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1)})
         spans = _without(seqs, spans)
-    found = await unread_persons.of_sound(tx, seqs, sound) if seqs else []
+    found = await unprojected_patients.of_sound(tx, seqs, sound) if seqs else []
     rows = await tx.rows("unread.persons", spans=json.dumps(spans)) if spans else ()
     return [*found, *map(tuple, rows)]
 
@@ -186,7 +186,7 @@ async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
     if progress["late_seq"] is None and progress["unread_seq"] is None:
         return Searched(missing=progress["unkeyed_seq"])
     first = min(filter(None, (progress["unkeyed_seq"], progress["late_seq"], progress["unread_seq"])))
-    seqs = await unread_persons.messages(tx, most=SEARCHED_MAX + 1)
+    seqs = await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1)
     late = {row["seq"] for row in await tx.rows("unread.late")} if progress["late_seq"] else set()
     # The last span has no end, because on PostgreSQL a revision may give a record a newer message meanwhile.
     spans = _without(seqs, [*((seq, seq) for seq in late), (progress["passed_seq"] + 1, sys.maxsize - 1)])
@@ -196,7 +196,7 @@ async def searched(tx: Transaction, *, looks: int = 3) -> Searched:
     # On PostgreSQL a file may have been stored or read between these statements. Its records then counted as single ones.
     if looks > 1 and (
         (await _progress(tx))["passed_seq"] != progress["passed_seq"]
-        or await unread_persons.messages(tx, most=SEARCHED_MAX + 1) != seqs
+        or await unprojected_patients.messages(tx, most=SEARCHED_MAX + 1) != seqs
     ):
         return await searched(tx, looks=looks - 1)
     passed, upto, missing = await _first_records(tx, progress)

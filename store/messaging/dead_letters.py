@@ -55,7 +55,7 @@ async def put(
     now: datetime,
     state: Literal["open", "refused"] = "open",
 ) -> None:
-    """Store the message with its reason. The caller has sealed its body (``handlers.secrets.kept_bodies``).
+    """Store the message with its reason. The caller has sealed its body (``handlers.secrets.stored_bodies``).
 
     A message in the state ``open`` waits for an operator. One in the state ``refused`` is kept for a while, to help its sender.
     """

@@ -10,12 +10,12 @@ from types import MappingProxyType
 
 from store.contract import Row, Transaction, as_moment, as_text
 from store.fields import read
-from store.operations import effects, failures, flow, proofs, retention, unprocessed
+from store.operations import effects, failures, flow, integrity_checks, retention, unprocessed
 from store.operations.audit import Keys
 from store.operations.clocks import CLOCKS_DIFFER, is_from_future
 from store.operations.failures import Failure
 from store.operations.flow import Passed, Process
-from store.operations.proofs import Proof
+from store.operations.integrity_checks import Proof
 from store.operations.unprocessed import SenderBacklog
 
 STATES = ("done", "refused", "waiting", "dead", "discarded")
@@ -216,7 +216,7 @@ async def status(tx: Transaction, now: datetime) -> Status:
         sweeps=tuple(runs),
         troubles=tuple(trouble for trouble in troubles if not is_from_future(trouble.last_at, now)),
         processes=tuple(process for process in processes if not is_from_future(process.seen_at, now)),
-        proof=await proofs.last(tx, now),
+        proof=await integrity_checks.last(tx, now),
         backlog=tuple(await unprocessed.senders(tx)),
     )
 

@@ -18,7 +18,7 @@ from store.operations.audit import Operator, record_act
 from store.paging import paged
 from store.patients import patients
 from store.patients.alert_notices import Notice, Risk, StoredAlert, decide_notices
-from store.reviews import further_numbers
+from store.reviews import additional_dea_numbers
 
 _Series = tuple[str, str, str]  # patient, rule and prescriber
 
@@ -197,7 +197,7 @@ async def _group_by_current_series(
     So neither a merge of patients nor an additional DEA number makes an alert new.
     """
     vanished = [crossing for crossing in stored if _series(crossing) not in current]
-    main_numbers = await further_numbers.counted_as(tx, {crossing.prescriber for crossing in vanished})
+    main_numbers = await additional_dea_numbers.counted_as(tx, {crossing.prescriber for crossing in vanished})
     alerted = {(rule, prescriber) for _, rule, prescriber in current}
     grouped: dict[_Series, list[StoredAlert]] = defaultdict(list)
     for crossing, notice in stored.items():

@@ -12,7 +12,7 @@ from messages.values.identifiers import prescribing_number
 from store.contract import Row, Transaction, as_text
 from store.fields import full_name, run_with
 from store.paging import paged
-from store.reviews.further_numbers import as_reported
+from store.reviews.additional_dea_numbers import as_reported
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,8 @@ import re
 
 from messages.history_report import HistoryAnswer
 from tests.helpers.records import NOW
+from workers.fhir.response import as_parameters
 from workers.patient_report.page import report_page, report_summary
-from workers.web.fhir.answer import as_parameters
 
 MME, OVERLAP, MANY = "daily_mme", "opioid_with_benzodiazepine", "prescribers_and_dispensers"
 

@@ -24,7 +24,7 @@ from store.contract import Store, Transaction
 from tests.helpers import site
 from workers import bootstrap, factory
 from workers.consumer.processor import Processor
-from workers.relay.private_answers import PrivateAnswers
+from workers.relay.private_replies import PrivateAnswers
 from workers.settings import Settings
 from workers.startup import process
 

@@ -14,7 +14,7 @@ from messages.ticket import TicketOpened
 from tests.fault.load import accounted, each_once, settled, under_load
 from tests.helpers.servers import fresh_vhost
 from tests.helpers.site import Site, site_on, until
-from workers.broker.mark import Mark, new_id
+from workers.broker.database_marker import Mark, new_id
 from workers.local.private import Say
 from workers.local.rabbitmq import Broker, answers_amqp, private_rabbitmq
 from workers.recovery.ownership import look_at_host

@@ -22,10 +22,10 @@ from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.retry import retrying
 from workers.infrastructure.service_loop import Failures
 from workers.local.rabbitmq import private_rabbitmq
+from workers.recovery.change_records import NoteWriter
 from workers.recovery.journal_check import JournalCheck
-from workers.recovery.journal_marks import JournalMarks
-from workers.recovery.journal_notes import JournalNotes
-from workers.recovery.notes import NoteWriter
+from workers.recovery.journal_checkpoints import JournalMarks
+from workers.recovery.journal_publisher import JournalNotes
 
 
 @pytest.fixture(scope="module")

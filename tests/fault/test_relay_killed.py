@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
 from tests.fault.load import accounted

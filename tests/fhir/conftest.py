@@ -13,7 +13,7 @@ from messages.values.identifier_systems import NPI
 from notifier.pages import pages
 from tests.helpers.records import know_drugs, record
 from tests.portal.in_process import URL, Portal, portal_in
-from workers.web.fhir.front import fhir
+from workers.web.fhir_routes import fhir
 
 ROBIN = {"name": [{"family": "Example", "given": ["Robin"]}], "birthDate": "1980-01-01"}
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, date, datetime
 
-from messages.asap.faults import Fault
 from messages.asap.reader import check_file
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules, Setting
+from messages.asap.validation_errors import Fault
 from tests.helpers.asap_writer import Dispensing, Style, write_transaction
 
 TODAY = date(2026, 11, 24)

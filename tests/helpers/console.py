@@ -15,7 +15,7 @@ import pytest
 from playwright.async_api import Browser as Chromium
 from playwright.async_api import Page, async_playwright
 
-from handlers.operations.needs import HELP
+from handlers.operations.operator_alerts import HELP
 from store.contract import Store
 from tests.helpers.tools import libraries_in, unpacked
 from tests.helpers.web import Browser
@@ -24,8 +24,8 @@ from workers.operator_tools.rehearsal import Rehearsal
 from workers.server_common.serve import bound, serve
 from workers.settings import Settings, load_settings
 from workers.web.console.app import ROUTES, console_app
+from workers.web.console.request_context import Site
 from workers.web.console.sessions import RIGHTS, Sessions
-from workers.web.console.visit import Site
 from workers.web.snapshot import Snapshots
 
 ROOT = Path(__file__).parents[2]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
 
-from handlers.operations import needs
+from handlers.operations import operator_alerts
 from handlers.sweeps import sweeps
 from messages.patient import IdentifyingFacts, NamedPatient
 from messages.review import ReviewRecorded
@@ -114,5 +114,5 @@ class Practice:
         ]
 
     async def has_mail_held_alert(self) -> bool:
-        seen = await self.store.read(lambda tx: needs.look(tx, self.bench.programme.policy, self.bench.now))
+        seen = await self.store.read(lambda tx: operator_alerts.look(tx, self.bench.programme.policy, self.bench.now))
         return any(alert.name == "mail_held" for alert in seen.needs)

@@ -12,7 +12,7 @@ import pytest
 from handlers.registry import handlers
 from handlers.sweeps import sweeps
 from messages.message import kinds
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from store.statements import migrations, statements
 from workers.infrastructure.logs import ALLOWED
 

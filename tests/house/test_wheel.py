@@ -63,7 +63,7 @@ def test_the_wheel_holds_the_five_packages_whole(installed: Path) -> None:
 def test_what_the_wheel_installs_works_without_the_tree(installed: Path, tmp_path: Path) -> None:
     """The command makes a store and shows it, every notice and every kind is found, all from the installed files."""
     script = (
-        "import sys, workers; from handlers.registry import handlers; from notifier.catalogue import catalogue; "
+        "import sys, workers; from handlers.registry import handlers; from notifier.catalog import catalogue; "
         "from workers.cli import main; assert handlers() and catalogue(); print(workers.__file__); "
         "sys.exit(main(['migrate']) or main(['reconcile']))"
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.render import preview_of
 from tests.helpers.console import browser
 from tests.helpers.people import example_renderer

@@ -26,8 +26,8 @@ from tests.helpers.site import Site, example_ticket, site_on
 from workers.factory import open_store, programme_of
 from workers.local.rabbitmq import Broker
 from workers.server_common.serve import serve
-from workers.web.entrance import Entrance
-from workers.web.fhir.front import fhir
+from workers.web.fhir_routes import fhir
+from workers.web.http_api import Entrance
 
 SAMPLES = Path(__file__).parents[2] / "messages" / "samples"
 NEWER_KEY = SecretStr(base64.b64encode(b"2" * 32).decode())

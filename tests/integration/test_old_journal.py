@@ -16,7 +16,7 @@ import time_machine
 from tests.helpers.every_row import every_row
 from tests.releases.stores.copies import restore, settings_of
 from workers.broker.delivery_buffer import Delivered
-from workers.cli.recover import recover
+from workers.cli.operators.recover import recover
 
 OUTCOMES = {
     "before-backup": "done", "answer": "done", "ticket": "done", "ticket#e1d7ce4dd09c5ce8420ee33e20c20b0b": "refused",

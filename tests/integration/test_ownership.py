@@ -17,9 +17,9 @@ from tests.helpers.databases import change, sqlite_store
 from tests.helpers.servers import RIGHTS_OF_A_WORKER, ask_management
 from tests.helpers.site import site_on
 from workers import factory
+from workers.broker.database_marker import Mark, MarkRefused, new_id
 from workers.broker.declare import declare
 from workers.broker.management import vhost_of
-from workers.broker.mark import Mark, MarkRefused, new_id
 from workers.broker.topology import plan
 from workers.infrastructure.process import migrated
 from workers.recovery.ownership import Ownership, look_at_host

@@ -26,7 +26,7 @@ from workers.consumer.quarantine import Delivery
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.service_loop import Failures
 from workers.local.rabbitmq import Broker
-from workers.relay.private_answers import PrivateAnswers
+from workers.relay.private_replies import PrivateAnswers
 
 __all__ = ["bench", "threads"]  # fixtures
 SECRET = "Robin Example took example drug"

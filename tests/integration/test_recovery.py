@@ -18,8 +18,8 @@ from workers.broker.declare import changes, declare
 from workers.broker.topology import JOURNAL, plan
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
-from workers.recovery.journal_notes import JournalNotes
-from workers.recovery.notes import NoteWriter
+from workers.recovery.change_records import NoteWriter
+from workers.recovery.journal_publisher import JournalNotes
 
 
 async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> None:

@@ -5,8 +5,8 @@ from urllib.parse import urlsplit
 
 from tests.helpers.site import site_on
 from workers.broker import users
+from workers.broker.permissions import is_kind_refused
 from workers.broker.queue_depths import depths
-from workers.broker.rights import is_kind_refused
 from workers.factory import management_of
 
 KIND = "dispensation.uploads_delayed"

@@ -16,7 +16,7 @@ from typing import Any
 import asyncpg
 import pytest
 
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from tests.helpers.every_row import every_row
 from tests.helpers.postgres import Database
 from tests.simulation.judge import every_kind, judge

@@ -17,7 +17,7 @@ from store.engines.postgres import open_postgres
 from store.engines.requirements import driver_address, refuse_rejected_settings
 from store.engines.sqlite import open_sqlite
 from store.messaging import outbox
-from workers.recovery.notes import NoteWriter
+from workers.recovery.change_records import NoteWriter
 from workers.settings.verified_tls import postgres_tls
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.helpers.site import site_on, until
 from workers._legacy import new_files
-from workers.cli.watch import send_new_files
+from workers.cli.senders.watch import send_new_files
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
 
@@ -32,7 +32,7 @@ async def test_each_file_is_sent_once_and_gets_its_report(
     rabbitmq: Broker, amqp_url: str, tmp_path: Path, monkeypatch
 ) -> None:
     """Also a file that cannot be used."""
-    monkeypatch.setattr("workers.cli.watch.SETTLED_SECONDS", 0)
+    monkeypatch.setattr("workers.cli.senders.watch.SETTLED_SECONDS", 0)
     site = await site_on(rabbitmq, amqp_url, tmp_path).declared()
     folder = tmp_path / "outgoing"
     folder.mkdir()

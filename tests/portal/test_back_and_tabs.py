@@ -12,7 +12,7 @@ from tests.portal.people import ADMIN, ADMINISTRATOR, PRESCRIBER
 from tests.portal.reader import Reader
 from tests.portal.test_clinic import MARIA, requests_stored, searched, treats_maria
 from tests.portal.test_signing_in import NEW, key_of
-from workers.portal import kept_pages, routing, shelves
+from workers.portal import cached_pages, routing, session_cache
 from workers.portal.cookies import BrowserSecret
 
 TICKET = {"Subject": "No report", "What happened?": "It <b>does</b> not open.", "How serious": "Low"}
@@ -79,7 +79,7 @@ async def test_a_kept_page_ends_with_its_session_even_if_anybody_may_open_the_ad
 
 def test_a_kept_page_needs_the_role_and_rights_for_which_it_was_made():
     user = SignedIn(holder="account", address="a@example.org", role="Dentist", rights=("search",), seconds_left=1)
-    page = kept_pages.KeptPage.model_construct(standing=kept_pages._standing(user))
+    page = cached_pages.KeptPage.model_construct(standing=cached_pages._standing(user))
     changes = [{"rights": ("search", "supervise")}, {"rights": ()}, {"role": "Veterinarian"}]
     assert [page.is_for(user.model_copy(update=change)) for change in changes] == [True, False, False]
 
@@ -101,20 +101,20 @@ async def test_a_page_that_cannot_be_kept_is_still_shown(portal):
 
 
 async def test_shelves_are_bounded_and_visitors_do_not_crowd_out_users(portal, monkeypatch):
-    monkeypatch.setattr(shelves, "_FILES_PER_SHELF", 3)
-    monkeypatch.setattr(shelves, "_VISITORS", shelves._Share(".visitor", 100, 10_000))
-    users, visitors = (shelves.Shelf(portal.site, BrowserSecret.of(), "pages") for _ in range(2))
+    monkeypatch.setattr(session_cache, "_FILES_PER_SHELF", 3)
+    monkeypatch.setattr(session_cache, "_VISITORS", session_cache._Share(".visitor", 100, 10_000))
+    users, visitors = (session_cache.Shelf(portal.site, BrowserSecret.of(), "pages") for _ in range(2))
     for shelf in (users, visitors):
         for name in "abcd":
             portal.clock.later(seconds=1)
             assert await shelf.put(name, b"text", is_of_user=shelf is users)
     assert not await visitors.put("e", bytes(range(256)), is_of_user=False)
-    shelves.sweep(portal.site.settings.documents, portal.clock())
+    session_cache.sweep(portal.site.settings.documents, portal.clock())
     assert [name for name in "abcde" if await users.get(name)] == ["b", "c", "d"]
     assert [name for name in "abcde" if await visitors.get(name)] == ["c", "d"]
     portal.clock.later(hours=1)
     assert await users.get("d") is None
-    shelves.sweep(portal.site.settings.documents, portal.clock())
+    session_cache.sweep(portal.site.settings.documents, portal.clock())
     assert list(portal.site.settings.documents.glob("*/*")) == []
 
 

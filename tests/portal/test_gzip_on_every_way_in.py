@@ -17,9 +17,10 @@ from tests.portal.in_process import Portal
 from tests.portal.pharmacies import Pharmacy, pharmacy
 from tests.portal.test_pharmacy_pages import upload
 from tests.unit.workers.sftp import test_sftp_uploads as sftp
-from workers.cli import main, submit, watch
-from workers.cli.watched_folder import WatchedFolder
-from workers.web.entrance import Entrance
+from workers.cli import main
+from workers.cli.senders import submit, watch
+from workers.cli.senders.watched_folder import WatchedFolder
+from workers.web.http_api import Entrance
 
 KIND = "dispensation.file_submitted"
 DRUGS = b"ndc,name,schedule,class,monitoring,for_animals\n0406-0512-01,Example tablets,II,opioid,any_supply,no\n"

@@ -17,7 +17,7 @@ from handlers.outcomes import Done
 from messages.approval import ApprovalAdministratorDecided, ApprovalSupervisorDecided
 from messages.registration import RegistrationInformationSupplied
 from messages.session import session_hash
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.pages import PAGES
 from notifier.render import preview_of
 from store.accounts import accounts, applicants, sessions

@@ -13,8 +13,8 @@ from tests.portal.patients import asking
 from tests.portal.people import ADMIN, OFFICER
 from workers.portal import wording
 from workers.portal.fields import Choice, Date, Mistake, Password, Text
-from workers.portal.pasted import addresses_in
-from workers.portal.posted import Posted
+from workers.portal.form_data import Posted
+from workers.portal.text_input import addresses_in
 
 
 def read_date(month, day="", year=""):

@@ -9,7 +9,7 @@ from messages.review import ReviewCaseOpened
 from store.patients import proposals
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, OFFICER
-from workers.portal.pages import admin_cards
+from workers.portal.pages.administrators import cards
 from workers.scheduler.projection import TreatmentsProjection
 
 WHY = {"How do you know?": "The pharmacy <b>said</b> so."}
@@ -185,7 +185,7 @@ async def test_an_ordinary_search_is_never_shown_as_a_copy(portal):
 
 
 async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeypatch):
-    monkeypatch.setattr(admin_cards, "CARDS_PER_MESSAGE", 2)
+    monkeypatch.setattr(cards, "CARDS_PER_MESSAGE", 2)
     admin = await (await administrator(portal)).open("/admin/cards")
     assert "No list is loaded" in admin.text
 

@@ -12,7 +12,7 @@ from messages.errors import Permanent
 from messages.registration import RegistrationInformationSupplied
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD
-from workers.cli import admin as command
+from workers.cli.installers import admin as command
 from workers.portal import documents
 
 PDF = ("form.pdf", b"%PDF-1.7 a signed form")

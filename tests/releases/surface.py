@@ -19,7 +19,7 @@ from prometheus_client.metrics import MetricWrapperBase
 from pydantic import BaseModel
 from starlette.routing import Mount
 
-from handlers.operations.needs import HELP
+from handlers.operations.operator_alerts import HELP
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
 from messages._moved import MOVED
@@ -27,7 +27,7 @@ from messages.codec import Limits
 from messages.errors import Permanent
 from messages.events import events
 from messages.message import kinds
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from store.statements import statements
 from tests.helpers.console import site_of
 from workers.broker.topology import plan
@@ -38,8 +38,8 @@ from workers.settings import Settings
 from workers.settings.descriptions import shown
 from workers.web import health
 from workers.web.console.app import console_app
-from workers.web.entrance import Entrance
-from workers.web.fhir.front import fhir
+from workers.web.fhir_routes import fhir
+from workers.web.http_api import Entrance
 from workers.web.specifications import openapi
 
 ROOT = Path(__file__).parents[2]

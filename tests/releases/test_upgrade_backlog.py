@@ -1,7 +1,7 @@
 """The backlog of 0.4.0 is processed in its order, also the message whose worker died."""
 
 from tests.releases.stores.copies import upgraded
-from workers.backlog.turns import Turns
+from workers.backlog.sender_batches import Turns
 from workers.consumer.quarantine import Quarantine
 
 

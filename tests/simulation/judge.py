@@ -6,7 +6,7 @@ import json
 from collections import Counter, defaultdict
 from datetime import date, datetime
 
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from tests.helpers.every_row import Kept, Tables
 from tests.simulation.checks import Check, compared, rule_of
 from tests.simulation.model import Month

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
-from handlers.operations import needs
+from handlers.operations import operator_alerts
 from handlers.secrets import Vault
 from handlers.secrets.links import with_links_opened
 from messages.codec import Limits
@@ -30,10 +30,10 @@ from workers.consumer.stalls import StallCheck
 from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import Failures, WakeSignal
 from workers.operator_tools.write_probe import WriteProbe
-from workers.recovery.journal_notes import JournalNotes
-from workers.recovery.notes import NoteWriter
+from workers.recovery.change_records import NoteWriter
+from workers.recovery.journal_publisher import JournalNotes
 from workers.relay.mail import MailSender
-from workers.relay.private_answers import PrivateAnswers
+from workers.relay.private_replies import PrivateAnswers
 from workers.relay.publish import OutboxPublisher
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
@@ -83,7 +83,7 @@ class Stage:
     async def _monitor(self) -> None:
         await self.stalls.run_once()
         await check_disks(self.site, bootstrap.ROLES, self.stalls.failures)
-        stored = await self.store.read(lambda tx: needs.look(tx, self.site.programme, self.clock.now))
+        stored = await self.store.read(lambda tx: operator_alerts.look(tx, self.site.programme, self.clock.now))
         self.alerts.append({need.name: need.text for need in (await WriteProbe(self.store).complete(stored)).needs})
 
     async def say(self, at: datetime, all_sent: Sequence[SentMessage]) -> None:

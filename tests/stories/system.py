@@ -32,7 +32,7 @@ from workers.consumer.processor import Processor
 from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import Failures, WakeSignal, run_until_stopped
 from workers.relay.mail import MailSender
-from workers.relay.private_answers import PrivateAnswers
+from workers.relay.private_replies import PrivateAnswers
 from workers.relay.publish import OutboxPublisher
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler

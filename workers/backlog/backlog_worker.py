@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from workers.backlog.turns import Turns
+from workers.backlog.sender_batches import Turns
 from workers.consumer.queue_consumer import Consumer
 from workers.infrastructure.service_loop import Failures, WakeSignal, run_together, run_until_stopped
 

@@ -15,8 +15,8 @@ from aio_pika.exceptions import AMQPError
 from messages.errors import BrokerAway, Misconfigured
 from store.operations import unprocessed
 from workers.backlog.backlog_worker import take_turns
-from workers.backlog.reception import Reception
-from workers.backlog.turns import Turns
+from workers.backlog.intake import Reception
+from workers.backlog.sender_batches import Turns
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer

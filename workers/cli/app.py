@@ -21,7 +21,7 @@ from messages.values.typed import read_date
 from store.contract import Conflict, Store, is_postgres
 from store.engines import age
 from workers.cli.commands import COMMANDS
-from workers.cli.noting import noted
+from workers.cli.journaling import noted
 from workers.cli.output import hint, print_json, progress_bar, say
 from workers.factory import now, open_store, operator_of, use_patient_secret
 from workers.infrastructure import logs

@@ -12,7 +12,7 @@ from handlers.context import HandlerContext, Programme
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
 from handlers.registry import handlers
 from handlers.rights import repeats
-from handlers.secrets.kept_bodies import seal_body, shorten_body
+from handlers.secrets.stored_bodies import seal_body, shorten_body
 from messages.answer import ANSWER_KIND, Answer
 from messages.envelope import Envelope, Key
 from messages.message import kinds

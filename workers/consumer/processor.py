@@ -19,7 +19,7 @@ import structlog
 from handlers.context import PrepareContext, Programme
 from handlers.outcomes import Refuse
 from handlers.registry import handlers
-from handlers.secrets.kept_bodies import open_body
+from handlers.secrets.stored_bodies import open_body
 from messages.codec import Limits, decode, unpacked_size
 from messages.envelope import Envelope
 from messages.errors import Permanent
@@ -66,7 +66,7 @@ class Processor:
     limits: Limits
     wake: Callable[[], None] = lambda: None
     send_privately: Callable[[Envelope, str], Awaitable[None]] = _drop
-    """Sends an answer that is stored nowhere (``workers.relay.private_answers``)."""
+    """Sends an answer that is stored nowhere (``workers.relay.private_replies``)."""
     notes: Journal | None = None
     """Gets each commit, before its messages are answered and acknowledged."""
     count: Callable[[metrics.Commit], None] = metrics.count_commit

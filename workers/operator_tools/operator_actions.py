@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from handlers.secrets import Vault
-from handlers.secrets.kept_bodies import open_body
+from handlers.secrets.stored_bodies import open_body
 from messages.errors import Permanent
 from messages.redaction import shapes_of
 from store.contract import Row, Store, Transaction

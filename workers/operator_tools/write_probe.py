@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
-from handlers.operations import needs
-from handlers.operations.needs import Need, Snapshot
+from handlers.operations import operator_alerts
+from handlers.operations.operator_alerts import Need, Snapshot
 from messages.errors import StoreAway, StoreFull
 from store.contract import Store, Transaction
 from store.engines.sqlite import SqliteStore
@@ -40,17 +40,21 @@ class WriteProbe:
         if isinstance(refusal := await self._try(now), StoreFull):
             return f"The disk of the database is full. {str(refusal).removesuffix('.')}"
         # PostgreSQL may still have room in the trial's table. Then the workers could store what they found.
-        return await self.store.read(lambda tx: needs.why_database_is_full(tx, now))
+        return await self.store.read(lambda tx: operator_alerts.why_database_is_full(tx, now))
 
     async def complete(self, snapshot: Snapshot) -> Snapshot:
         """Return the snapshot with what keeps the database from taking writes, in place of the effects."""
         now = snapshot.status.seen_at
         if (text := await self.why_full(now)) is not None:
-            return needs.explained_by(Need("disk_full", "now", text, "Nothing can be stored.", "df -h"), snapshot)
+            return operator_alerts.explained_by(
+                Need("disk_full", "now", text, "Nothing can be stored.", "df -h"), snapshot
+            )
         beats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
         if beats and now - max(beats) > _BEATS_MISSED and (refusal := await self._try(now)) is not None:
             text = f"No queue moves, because the database takes no write. {str(refusal).removesuffix('.')}"
-            return needs.explained_by(Need("queue_stalled", "now", text, "Messages wait.", "pmp status"), snapshot)
+            return operator_alerts.explained_by(
+                Need("queue_stalled", "now", text, "Messages wait.", "pmp status"), snapshot
+            )
         return snapshot
 
     async def _try(self, now: datetime) -> StoreAway | None:

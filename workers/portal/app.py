@@ -18,14 +18,14 @@ from starlette.staticfiles import StaticFiles
 from messages.errors import Invalid, Malformed, Misconfigured, NotAuthorised, Transient
 from workers.infrastructure.logs import places
 from workers.patient_report import embedded
-from workers.portal import kept_pages, unsent, wording
+from workers.portal import cached_pages, unsent_forms, wording
 from workers.portal.acting import NotAllowed
+from workers.portal.form_data import UNSHOWN, read_posted
 from workers.portal.forms import NOT_SENT
-from workers.portal.posted import UNSHOWN, read_posted
+from workers.portal.request_context import Visit
 from workers.portal.routing import Page, all_pages
 from workers.portal.sending import Refused
 from workers.portal.site import Site
-from workers.portal.visit import Visit
 from workers.server_common.broker_logins import RateLimit
 from workers.server_common.guard import Guard
 from workers.server_common.styles import stylesheet_route
@@ -68,7 +68,7 @@ def portal_app(site: Site) -> Starlette:
 
 
 async def _answer(site: Site, limit: RateLimit, page: Page, request: Request) -> Response:
-    request, page_id = kept_pages.split_id(request)
+    request, page_id = cached_pages.split_id(request)
     visit = Visit(site, request, is_staff=page.is_for_staff)
     try:
         response = await (_post(visit, page, limit) if request.method == "POST" else _get(visit, page, page_id))
@@ -90,15 +90,15 @@ async def _answer(site: Site, limit: RateLimit, page: Page, request: Request) ->
         log.error("request_failed", error=type(error).__name__, where=places(error))
         response = _problem(visit, 500)
     if visit.next_secret != visit.secret:
-        await kept_pages.forget(visit)
+        await cached_pages.forget(visit)
     if request.method == "POST":
-        response = await kept_pages.keep(visit, response)
+        response = await cached_pages.keep(visit, response)
     visit.set_cookies(response)
     return response
 
 
 async def _get(visit: Visit, page: Page, page_id: str) -> Response:
-    kept = await kept_pages.find(visit, page_id) if page_id else None
+    kept = await cached_pages.find(visit, page_id) if page_id else None
     if kept is not None and kept.tells_of_outage(visit):
         return kept.shown(visit)
     await visit.check_session()
@@ -109,8 +109,8 @@ async def _get(visit: Visit, page: Page, page_id: str) -> Response:
     if kept is not None and kept.is_for(visit.visitor):
         return kept.shown(visit)
     if page_id:
-        return visit.redirect(kept_pages.address_of(visit), _NOT_KEPT)
-    visit.unsent = await unsent.find(visit)
+        return visit.redirect(cached_pages.address_of(visit), _NOT_KEPT)
+    visit.unsent = await unsent_forms.find(visit)
     return await (_give_back(visit, page) if visit.unsent.texts else page.handler(visit))
 
 
@@ -148,7 +148,7 @@ async def _hold_back(visit: Visit, page: Page) -> Response:
     reader = visit.identity if is_public else visit.form_author  # Only its author gets a form that may name a patient.
     notice = ""
     if visit.posted.has_answers:
-        if await unsent.keep(visit, reader):
+        if await unsent_forms.keep(visit, reader):
             notice = "" if reader == visit.identity and _first_stop(visit, page) is None else _WAITS
         elif not visit.posted.get("_unsent"):
             raise HTTPException(503)
@@ -160,7 +160,7 @@ async def _hold_back(visit: Visit, page: Page) -> Response:
         notice = f"You are no longer signed in as the person who filled in the form. {notice}"
     elif not page.admits(visit.visitor):
         raise NotAllowed
-    return visit.redirect(kept_pages.address_of(visit), notice)
+    return visit.redirect(cached_pages.address_of(visit), notice)
 
 
 def _may_have_ended_session(visit: Visit) -> bool:
@@ -176,8 +176,8 @@ async def _give_back(visit: Visit, page: Page) -> Response:
         visit.status, visit.forms = 422, []
         kept = [("_token", visit.form_token), *visit.unsent.without_secrets()]
         response = visit.render("problem.html", "Your form was not sent", text=NOT_SENT, kept=kept)
-    await unsent.forget(visit)
-    return await kept_pages.keep(visit, response)
+    await unsent_forms.forget(visit)
+    return await cached_pages.keep(visit, response)
 
 
 def _first_stop(visit: Visit, page: Page) -> str | None:
@@ -201,7 +201,7 @@ def _detour(visit: Visit, page: Page, notice: str = "") -> Response | None:
         if visit.request.url.path.startswith("/registrations/"):
             ended += " A decision on your registration also ends it. If we approved you, your password is the same."
         notice = f"{ended} {notice}".strip()
-    return visit.redirect(f"{stop}?{urlencode({'next': kept_pages.address_of(visit)}, safe='/')}", notice)
+    return visit.redirect(f"{stop}?{urlencode({'next': cached_pages.address_of(visit)}, safe='/')}", notice)
 
 
 def _problem(visit: Visit, status: int, words: tuple[str, str] | None = None) -> Response:

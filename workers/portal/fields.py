@@ -9,8 +9,8 @@ from datetime import date
 from typing import Any, ClassVar
 
 from messages.values.identifiers import FIRST_YEAR
-from workers.portal.pasted import addresses_in, date_parts
-from workers.portal.posted import UNSHOWN, Posted, Upload
+from workers.portal.form_data import UNSHOWN, Posted, Upload
+from workers.portal.text_input import addresses_in, date_parts
 from workers.portal.wording import ask_for, size
 
 _IF_ONE_NAME = {

@@ -9,7 +9,7 @@ from typing import Final
 
 from messages.asap.dispensing import NDC, VOID
 from messages.asap.escapes import ESCAPE
-from messages.asap.plain import plain_value
+from messages.asap.normalization import plain_value
 from messages.asap.table import table
 from messages.asap.values import canonical_quantity
 from messages.record_layout import VERSION

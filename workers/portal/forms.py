@@ -13,8 +13,8 @@ from messages.list import ListPage
 from messages.message import Message
 from workers.portal import wording
 from workers.portal.fields import Field, Group, Mistake
+from workers.portal.request_context import Visit
 from workers.portal.sending import Refused
-from workers.portal.visit import Visit
 
 NOT_SENT = "Your form was not sent, because your session had ended or changed. Check it, and send it again."
 

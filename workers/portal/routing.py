@@ -14,10 +14,10 @@ from starlette.responses import Response
 
 from messages.message import kinds
 from messages.session import Right, SessionLaunched, SignedIn
-from workers.portal import pages, visit
+from workers.portal import pages, request_context
 from workers.portal.acting import STAFF
+from workers.portal.request_context import Visit
 from workers.portal.site import PortalSettings
-from workers.portal.visit import Visit
 from workers.server_common import reports
 
 Handler = Callable[[Visit], Awaitable[Response]]
@@ -78,7 +78,7 @@ def all_pages() -> list[Page]:
 
 def sent_kinds(*, has_ehr: bool = False) -> tuple[str, ...]:
     """Return the kinds whose classes the pages and reports import. The portal's broker user needs these and no others."""
-    modules = (visit, reports, *_modules())
+    modules = (request_context, reports, *_modules())
     imported = {value for module in modules for value in vars(module).values() if isinstance(value, type)}
     if has_ehr:  # It signs in without a password, so only a portal that needs it gets it.
         imported.add(SessionLaunched)

@@ -9,7 +9,7 @@ from typing import Any
 from messages.message import Message
 from workers.portal.fields import Field
 from workers.portal.forms import Form
-from workers.portal.visit import Visit
+from workers.portal.request_context import Visit
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Read the journal after a database was restored from a backup.
 
-The journal has the incoming messages, and notes with the rows that they changed (``workers.recovery.notes``). Notes restore what
+The journal has the incoming messages, and notes with the rows that they changed (``workers.recovery.change_records``). Notes restore what
 happened. Messages are processed again only where notes are missing, and their outcomes can differ then.
 """
 
@@ -18,7 +18,7 @@ import aio_pika
 import structlog
 from aio_pika.exceptions import PublishError
 
-from handlers.operations.needs import shown_kind
+from handlers.operations.operator_alerts import shown_kind
 from messages.envelope import Envelope, Key
 from messages.errors import Misconfigured, Transient
 from messages.message import is_private
@@ -36,8 +36,8 @@ from workers.consumer.quarantine import Delivery, Quarantine
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.unrecorded import is_unrecorded
 from workers.infrastructure.service_loop import Failures
-from workers.recovery.journal_notes import NOTE, JournalNotes
-from workers.recovery.notes import ROWS_BYTES_MAX, Chain, Note
+from workers.recovery.change_records import ROWS_BYTES_MAX, Chain, Note
+from workers.recovery.journal_publisher import NOTE, JournalNotes
 
 log = structlog.get_logger("pmp.journal")
 

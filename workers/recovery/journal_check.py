@@ -22,8 +22,8 @@ from store.operations.intake import part_of
 from store.recovery import coverage, journal
 from workers.broker.connection import connected, open_connection
 from workers.infrastructure.service_loop import Failures
-from workers.recovery.journal_marks import ANSWER_SECONDS, JournalMarks, NoJournal
-from workers.recovery.notes import NoteWriter
+from workers.recovery.change_records import NoteWriter
+from workers.recovery.journal_checkpoints import ANSWER_SECONDS, JournalMarks, NoJournal
 
 _UNCONFIRMED, _NO_REPLICA, _UNREADABLE = "journal_unconfirmed", "replicas_missing journal", "check of the journal"
 

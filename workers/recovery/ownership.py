@@ -14,8 +14,8 @@ from store.contract import Store, Transaction
 from store.operations.audit import Operator, record_act
 from store.recovery import identity
 from store.recovery.identity import Identity
+from workers.broker.database_marker import Mark, MarkRefused, new_id
 from workers.broker.findings import Finding, finding
-from workers.broker.mark import Mark, MarkRefused, new_id
 from workers.broker.queue_depths import depths
 
 

@@ -17,7 +17,7 @@ from pydantic import JsonValue
 from handlers.program.policy import Policy
 from messages import errors
 from messages.errors import Invalid, MailerMisconfigured, RecipientRefused, Transient, UnknownKind
-from notifier.catalogue import Template
+from notifier.catalog import Template
 from notifier.render import Mail, Notice, Renderer
 from notifier.transport import Accepted, Refused, Sent, ServerMisconfigured, Temporary, Transport, Unknown
 from store.contract import Store
@@ -26,10 +26,10 @@ from store.messaging.outbox import LeasedMessage, SendingOutcome, State
 from store.messaging.recipients import RecipientRules, lease_mails
 from workers.infrastructure.logs import places
 from workers.relay.handover_log import HandoverLog, LeaseLost
-from workers.relay.link_lives import has_expired_link
-from workers.relay.pace import Pace, jittered
+from workers.relay.link_expiry import has_expired_link
 from workers.relay.refusals import Refusals
 from workers.relay.reminders import check_reminders, is_reminder
+from workers.relay.throttling import Pace, jittered
 
 log = structlog.get_logger("pmp.sending")
 

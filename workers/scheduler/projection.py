@@ -23,7 +23,7 @@ from handlers.reviews.backlog import Backlog
 from handlers.reviews.projection import count_marked, count_new, numbers_of, write, write_changed, write_new
 from store.accounts import prescriber_numbers
 from store.contract import Conflict, Store, Transaction
-from store.dispensing import unread_persons
+from store.dispensing import unprojected_patients
 from store.patients import identities, rekeying
 from store.reviews import projection_progress, spans, treatments
 from store.reviews.projection_progress import Horizon, Progress
@@ -196,11 +196,11 @@ class TreatmentsProjection:
         """Delete most unread patients of a large backlog that is applied. The transaction that passes it deletes the rest."""
         if len(backlog) <= _UNREAD_ROWS:
             return
-        found = await self.store.read(partial(unread_persons.inner_rows, after=after, upto=backlog.upto))
+        found = await self.store.read(partial(unprojected_patients.inner_rows, after=after, upto=backlog.upto))
         late = set(backlog.late)  # These may have taken effect since they were read.
         rows = [(seq, sound) for seq, sound in found if seq not in late]
         for start in range(_UNREAD_ROWS, len(rows), _UNREAD_ROWS):
-            await self._write(partial(unread_persons.drop_rows, rows=rows[start : start + _UNREAD_ROWS]))
+            await self._write(partial(unprojected_patients.drop_rows, rows=rows[start : start + _UNREAD_ROWS]))
 
     async def _apply(self, backlog: Backlog, *, is_rebuild: bool, may_exist: bool) -> None:
         """Apply what was read. A rebuild only stores the records. Their patients are counted when all records are there."""

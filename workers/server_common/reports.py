@@ -13,7 +13,7 @@ import structlog
 
 from messages.dispensation import FAULT_LENGTH_MAX, DispensationUploadsDelayed
 from messages.errors import PmpError
-from workers.broker.rights import is_kind_refused
+from workers.broker.permissions import is_kind_refused
 from workers.client import Publisher
 
 log = structlog.get_logger("pmp.reports")

@@ -20,8 +20,8 @@ from asyncssh import SFTPAttrs, SFTPFailure, SFTPName, SFTPNoSuchFile, SFTPPermi
 from messages.codec import Limits
 from messages.errors import PmpError, Transient
 from messages.files.archives import is_archive
-from workers.sftp.courier import Courier
 from workers.sftp.spool import Entry, Owner, Spool, Upload
+from workers.sftp.spool_publisher import Courier
 
 log = structlog.get_logger("pmp.sftp")
 

@@ -13,7 +13,7 @@ from store.engines.long_reads import long_reads
 from workers.backlog.backlog_worker import BacklogWorker
 from workers.consumer.queue_consumer import Consumer, until_consuming
 from workers.infrastructure.clock_check import ClockCheck
-from workers.scheduler.nightly_proof import NightlyProof
+from workers.scheduler.nightly_integrity_check import NightlyProof
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.startup.consumers import BULK_QUEUES, RECORDS, Consumers

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 
 from messages.message import families
 from store.messaging.dead_letters import Reason
-from workers.backlog.reception import Reception
+from workers.backlog.intake import Reception
 from workers.backlog.report_consumer import ReportConsumer
-from workers.backlog.turns import LEASE_SECONDS, Turns
+from workers.backlog.sender_batches import LEASE_SECONDS, Turns
 from workers.broker.connection import kind_of, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, queues_of

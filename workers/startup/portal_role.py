@@ -19,7 +19,7 @@ from workers.client import Publisher
 from workers.factory import now
 from workers.infrastructure.service_loop import wait_for_any
 from workers.infrastructure.signals import stop_signals
-from workers.portal import documents, shelves
+from workers.portal import documents, session_cache
 from workers.portal.app import portal_app
 from workers.portal.site import Ehr, PortalSettings, Site
 from workers.server_common.certificates import Certificate, load_certificate
@@ -89,7 +89,7 @@ def _reports(reporter: Publisher, folder: Path, *, port: int) -> Reports:
 
 async def _check(folder: Path, certificate: Certificate | None, reports: Reports, stopping: asyncio.Event) -> None:
     while not stopping.is_set():
-        await asyncio.to_thread(shelves.sweep, folder, now())
+        await asyncio.to_thread(session_cache.sweep, folder, now())
         condition = await asyncio.to_thread(documents.condition_of, folder)
         faults = (condition.other_fault, certificate.check() if certificate else None)
         await reports.note(disk_fault=condition.disk_fault, server_fault=" ".join(filter(None, faults)) or None)

@@ -26,10 +26,10 @@ from workers.factory import management_of, now, open_store, programme_of, use_pa
 from workers.infrastructure.process import Watchdog, migrated
 from workers.infrastructure.service_loop import Failures, WakeSignal, run_until_stopped
 from workers.infrastructure.signals import stop_signals
-from workers.recovery.journal_notes import JournalNotes
-from workers.recovery.notes import NoteWriter
+from workers.recovery.change_records import NoteWriter
+from workers.recovery.journal_publisher import JournalNotes
 from workers.recovery.ownership import Ownership
-from workers.relay.private_answers import PrivateAnswers
+from workers.relay.private_replies import PrivateAnswers
 from workers.settings import Settings
 
 log = structlog.get_logger("pmp")

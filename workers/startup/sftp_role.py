@@ -19,11 +19,11 @@ from workers.server_common.reports import warn_of_missing_right
 from workers.server_common.serve import bound, stay_ready
 from workers.server_common.watching import run_until, until_stopped_or_closed, watching
 from workers.settings import Settings
-from workers.sftp.courier import Courier
 from workers.sftp.folder import Intake
 from workers.sftp.keys import host_keys, public_key
 from workers.sftp.server import KeyClient, listening_for_uploads, login_of
 from workers.sftp.spool import opened_spool
+from workers.sftp.spool_publisher import Courier
 
 _FINISH_SECONDS = 10.0
 """Enough for RabbitMQ to confirm the largest file, and well within the time that systemd gives for stopping."""

@@ -11,8 +11,8 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from handlers.operations.need_help import HELP
-from handlers.operations.needs import Snapshot
+from handlers.operations.alert_help import HELP
+from handlers.operations.operator_alerts import Snapshot
 from messages.errors import PmpError, StoreFull
 from store.contract import Store
 from store.operations import overview

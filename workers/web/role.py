@@ -34,11 +34,11 @@ from workers.settings import Settings
 from workers.settings.verified_tls import refuse_unverified_address
 from workers.settings.web import Right
 from workers.web.console.app import console_app
+from workers.web.console.request_context import Site
 from workers.web.console.sessions import RIGHTS, Sessions
-from workers.web.console.visit import Site
-from workers.web.entrance import Entrance
-from workers.web.fhir.front import fhir
+from workers.web.fhir_routes import fhir
 from workers.web.health import health_app
+from workers.web.http_api import Entrance
 from workers.web.refusals import Refusals
 from workers.web.snapshot import Snapshots
 

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from handlers.operations import needs
-from handlers.operations.needs import Snapshot
+from handlers.operations import operator_alerts
+from handlers.operations.operator_alerts import Snapshot
 from handlers.program.policy import Policy
 from store.contract import Store
 from workers.operator_tools.write_probe import WriteProbe
@@ -42,7 +42,7 @@ class Snapshots:
         async with self._lock:
             now = self.clock()
             if self._last is None or now - self._last.status.seen_at > _FRESH:
-                stored = await self.store.read(lambda tx: needs.look(tx, self.policy, now))
+                stored = await self.store.read(lambda tx: operator_alerts.look(tx, self.policy, now))
                 self._last = await self._probe.complete(stored)
             return self._last
 

@@ -21,8 +21,8 @@ from tests.helpers.asap_writer import write_void
 from tests.helpers.databases import rows
 from tests.helpers.pharmacy_files import dispensing, file, json_record
 from tests.unit.workers.processing import Clock
-from workers.backlog.reception import Reception
-from workers.backlog.turns import Turns
+from workers.backlog.intake import Reception
+from workers.backlog.sender_batches import Turns
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from handlers.patients.forms import form_of_names
+from handlers.patients.alert_groups import counted_together
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.model import Counts
-from handlers.patients.rarity import _hash, read_counts
-from handlers.patients.together import counted_together
+from handlers.patients.name_variants import form_of_names
+from handlers.patients.value_frequencies import _hash, read_counts
 from messages.patient import PatientMergeDeclined, PatientProposalsListed, PatientToldApart
 from tests.conformance.history.test_proposals import ADMINISTRATOR, proposals
 from tests.conformance.history.test_right_person import KEY, LICENSE, MARIA, STAMFORD

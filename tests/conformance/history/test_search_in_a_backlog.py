@@ -7,7 +7,7 @@ from itertools import count
 
 import pytest
 
-from handlers.patients.by_sound import sound_number
+from handlers.patients.phonetic_index import sound_number
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from messages.import_ import ImportFills
 from store.history import fills

@@ -18,8 +18,8 @@ from tests.conformance.history.test_search_in_a_backlog import fill_of, send_fil
 from tests.helpers.databases import change
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, bring
+from workers.fhir.response import as_parameters
 from workers.patient_report.page import report_page
-from workers.web.fhir.answer import as_parameters
 
 ROBIN = ("ALDER", "ROBIN", "1980-03-04", "06103")
 MISTYPED = ("ALDER", "ROBIN", "1980-04-03", "06103")

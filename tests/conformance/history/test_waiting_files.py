@@ -9,8 +9,8 @@ from store.messaging import backlog
 from store.operations import paused, unprocessed
 from store.operations.audit import Operator
 from tests.helpers.records import NOW
+from workers.fhir.response import as_parameters
 from workers.patient_report.page import answer_page
-from workers.web.fhir.answer import as_parameters
 
 RECEIVED_AT = NOW - timedelta(minutes=31)
 ROBIN = ("Robin", "Alder", "1980-03-04")

@@ -24,7 +24,7 @@ from tests.helpers.people import open_account, own_numbers
 from tests.helpers.records import NOW, bring
 from tests.helpers.vendor import rows_in
 from workers.cli.app import WrongUse
-from workers.cli.measures import measures
+from workers.cli.program_staff.measures import measures
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ import pytest
 
 from handlers.context import Programme
 from handlers.dispensing.sweeps import overdue_dispensers
-from handlers.operations import needs
+from handlers.operations import operator_alerts
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -28,9 +28,9 @@ from store.operations import overview, unprocessed
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change, rows
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from tests.unit.workers.processing import Clock
-from workers.backlog.reception import Reception
+from workers.backlog.intake import Reception
 from workers.backlog.report_consumer import ReportConsumer
-from workers.backlog.turns import Turns
+from workers.backlog.sender_batches import Turns
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
@@ -390,7 +390,7 @@ async def test_operators_see_the_backlog(start, clock):
     await worker.receive(*many("a1 a2"))
 
     async def needed():
-        found = await worker.store.read(lambda tx: needs.look(tx, Policy(), clock()))
+        found = await worker.store.read(lambda tx: operator_alerts.look(tx, Policy(), clock()))
         return {one.name for one in found.needs} & {"backlog_late", "retries_overdue"}
 
     assert await needed() == set()

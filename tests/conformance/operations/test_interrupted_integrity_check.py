@@ -7,12 +7,12 @@ import pytest
 
 from handlers.program.policy import Policy
 from store.messaging import inbox
-from store.operations import proofs
-from store.operations.proofs import Proof
+from store.operations import integrity_checks
+from store.operations.integrity_checks import Proof
 from tests.conformance.examples import received_message
 from tests.helpers.site import until
-from workers.scheduler import nightly_proof
-from workers.scheduler.nightly_proof import NightlyProof
+from workers.scheduler import nightly_integrity_check
+from workers.scheduler.nightly_integrity_check import NightlyProof
 
 TONIGHT = datetime(2026, 11, 24, 7, 0, tzinfo=UTC)  # 2:00 AM in the program's time zone
 
@@ -50,7 +50,7 @@ async def test_a_check_that_a_restart_interrupted_runs_again(night):
     await second.run_once()
     assert night.count_runs() == 2
 
-    await night.store.write(lambda tx: proofs.record(tx, Proof(night.now, 0)))
+    await night.store.write(lambda tx: integrity_checks.record(tx, Proof(night.now, 0)))
     night.now += timedelta(hours=3)
     await second.run_once()
     assert night.count_runs() == 2
@@ -69,7 +69,7 @@ async def test_a_check_that_keeps_failing_pauses_longer_each_time(night, failure
 
 
 async def test_a_long_check_is_not_started_on_a_second_machine(night, monkeypatch):
-    monkeypatch.setattr(nightly_proof, "_RENEW_SECONDS", 0.01)
+    monkeypatch.setattr(nightly_integrity_check, "_RENEW_SECONDS", 0.01)
     first = night.make_scheduler("app1:1", "exec sleep 600")
     running = asyncio.create_task(first.run_once())
     await until(lambda: night.count_runs() == 1, "the check has begun")

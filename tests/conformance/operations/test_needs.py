@@ -7,16 +7,16 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.operations import needs
-from handlers.operations.needs import HELP, Need
+from handlers.operations import operator_alerts
+from handlers.operations.operator_alerts import HELP, Need
 from handlers.program.policy import Policy
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, deferred, inbox, outbox
 from store.messaging.dead_letters import Reason
 from store.messaging.outbox import OutgoingMessage, SendingOutcome
-from store.operations import failures, flow, paused, proofs
+from store.operations import failures, flow, integrity_checks, paused
 from store.operations.audit import Operator
-from store.operations.proofs import Proof
+from store.operations.integrity_checks import Proof
 from tests.conformance.examples import received_message
 from tests.helpers.running import process, runs_well
 
@@ -28,7 +28,7 @@ Change = Callable[[Transaction], Awaitable[object]]
 
 async def needs_of(store: Store, at: datetime = NOW) -> list[Need]:
     """What needs a person at a moment."""
-    return list((await store.read(lambda tx: needs.look(tx, Policy(), at))).needs)
+    return list((await store.read(lambda tx: operator_alerts.look(tx, Policy(), at))).needs)
 
 
 async def everything_runs(tx: Transaction, at: datetime = NOW) -> None:
@@ -105,8 +105,8 @@ CASES: dict[str, tuple[Change, datetime, list[str]]] = {
     "a failing part": (
         lambda tx: failures.record(tx, "sweep x", "KeyError at a.py:1:f", NOW - timedelta(minutes=6)), NOW, ["part_fails"],
     ),
-    "a fault in the last proof": (lambda tx: proofs.record(tx, Proof(NOW, 2)), NOW, ["proof_failed"]),
-    "a proof of last night": (lambda tx: proofs.record(tx, Proof(NOW - timedelta(hours=25), 0)), NOW, []),
+    "a fault in the last proof": (lambda tx: integrity_checks.record(tx, Proof(NOW, 2)), NOW, ["proof_failed"]),
+    "a proof of last night": (lambda tx: integrity_checks.record(tx, Proof(NOW - timedelta(hours=25), 0)), NOW, []),
     "a proof that is missing": (lambda tx: receive(tx, NOW - timedelta(hours=27)), NOW, ["proof_failed"]),
 }  # fmt: skip
 

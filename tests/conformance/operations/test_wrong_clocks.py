@@ -5,12 +5,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from handlers.history.completeness import completeness
-from handlers.operations import needs
+from handlers.operations import operator_alerts
 from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from store.contract import as_text
 from store.messaging import deferred, inbox, outbox
-from store.operations import clocks, failures, flow, proofs, sweep_runs, unprocessed
+from store.operations import clocks, failures, flow, integrity_checks, sweep_runs, unprocessed
 from tests.helpers.databases import change, rows
 from tests.unit.workers.processing import Clock
 from workers.infrastructure.clock_check import ClockCheck
@@ -21,7 +21,7 @@ HOURS, YEAR, LEASE = timedelta(hours=5), timedelta(days=365), timedelta(minutes=
 
 
 async def look(store, now=NOW):
-    return await store.read(lambda tx: needs.look(tx, Policy(), now))
+    return await store.read(lambda tx: operator_alerts.look(tx, Policy(), now))
 
 
 async def names(store, now=NOW):
@@ -44,8 +44,8 @@ async def test_a_trouble_from_the_future_counts_only_when_it_is_found_again(stor
 
 
 async def test_a_proof_from_the_future_does_not_hide_a_later_one(store):
-    for proof in (proofs.Proof(NOW + YEAR, 0), proofs.Proof(NOW, 1)):
-        await store.write(lambda tx, proof=proof: proofs.record(tx, proof))
+    for proof in (integrity_checks.Proof(NOW + YEAR, 0), integrity_checks.Proof(NOW, 1)):
+        await store.write(lambda tx, proof=proof: integrity_checks.record(tx, proof))
     assert "proof_failed" in await names(store)
 
 
@@ -53,7 +53,7 @@ async def test_a_sweep_for_a_future_date_needs_a_person_and_hides_no_missed_run(
     on = (NOW + YEAR).date()
     await store.write(lambda tx: sweep_runs.claim(tx, "password_expiry", on, by="app", now=NOW + YEAR))
     seen = await look(store)
-    assert "password_expiry" in needs.late_sweeps(seen.status, (), Policy())
+    assert "password_expiry" in operator_alerts.late_sweeps(seen.status, (), Policy())
     assert "clock_wrong" in await names(store)
     assert await store.write(lambda tx: clocks.forget_future_runs(tx, NOW.date())) == 1
     assert not await store.read(lambda tx: sweep_runs.has_run(tx, "password_expiry", on))
@@ -62,7 +62,7 @@ async def test_a_sweep_for_a_future_date_needs_a_person_and_hides_no_missed_run(
 
 async def test_a_sweep_that_ran_some_hours_early_needs_nobody(store):
     await store.write(lambda tx: sweep_runs.claim(tx, "password_expiry", NOW.date(), by="app", now=NOW + HOURS))
-    assert "password_expiry" not in needs.late_sweeps((await look(store)).status, (), Policy())
+    assert "password_expiry" not in operator_alerts.late_sweeps((await look(store)).status, (), Policy())
     assert "clock_wrong" not in await names(store)
 
 

@@ -9,7 +9,7 @@ import pytest
 from handlers.patients import duplicates, rekeying
 from handlers.reviews import backlog
 from messages.errors import StoreAway
-from store.dispensing import unread_persons
+from store.dispensing import unprojected_patients
 from store.patients import proposals
 from store.reviews import spans
 from store.reviews.spans import Position
@@ -68,7 +68,7 @@ class CountingTransaction:
 @pytest.fixture(params=["one birth date", "many birth dates"])
 async def office(store, request, monkeypatch):
     """A file has two fills of each patient, and a list revises the first. Each prescription stands under two first names."""
-    monkeypatch.setattr(unread_persons, "_SOUNDS_A_ROW", 1)
+    monkeypatch.setattr(unprojected_patients, "_SOUNDS_A_ROW", 1)
     await know_drugs(store)
     office, records = Office(store), []
     for place, name in enumerate(NAMES):

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.campaign.clock import shared_offset
 from workers import cli, factory
-from workers.cli import processes
+from workers.cli.services import processes
 from workers.infrastructure import service_loop
 
 FOLDER, WRONG_BY = "MISHAP_FOLDER", "MISHAP_CLOCK_WRONG_BY"

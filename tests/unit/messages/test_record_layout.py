@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from messages.asap.faults import Finding, Ledger
 from messages.asap.severities import CheckRules
 from messages.asap.table import table
+from messages.asap.validation_errors import Finding, Ledger
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
 from messages.record_layout import JSON_NAMES, VERSION, to_segment, to_segments, with_json_names
 

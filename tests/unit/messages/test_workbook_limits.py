@@ -20,7 +20,7 @@ from messages.files.table_files import open_table
 from messages.files.tables import Layout
 from tests.unit.messages.test_file_forms import HEADER, PEOPLE, SHEET, rows_of, with_row, workbook
 from tests.unit.messages.test_files import zipped
-from workers.cli.drug_loads import read_stream
+from workers.cli.program_staff.drug_loads import read_stream
 
 LIMITS = ArchiveLimits(2**30)
 ROW = ["Secret", "06103", "1970-01-31", 30]

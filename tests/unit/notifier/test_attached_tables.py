@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from messages.errors import Misconfigured
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.render import Notice
 from tests.helpers.people import example_renderer
 

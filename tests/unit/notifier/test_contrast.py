@@ -9,7 +9,7 @@ from html.parser import HTMLParser
 import css_inline
 import pytest
 
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.render import Renderer, preview_of
 
 CONTRAST_MIN = 4.5

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from messages.errors import Invalid
-from notifier.facts import SHAPES, Fact, check_facts, one_line, prose
+from notifier.template_variables import SHAPES, Fact, check_facts, one_line, prose
 
 PORTAL = "https://portal.example.org"
 

@@ -9,7 +9,7 @@ import pytest
 
 from messages.errors import Misconfigured
 from notifier.address import Sender
-from notifier.catalogue import TEMPLATES, catalogue
+from notifier.catalog import TEMPLATES, catalogue
 from notifier.render import Renderer
 
 

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from messages.errors import Invalid, Misconfigured, RecipientRefused, UnknownKind
 from notifier.address import Sender
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.mime import Attachment
 from notifier.pages import PAGES
 from notifier.render import Mail, Notice, Renderer

@@ -8,7 +8,7 @@ import pytest
 
 from handlers.secrets.links import new_link, with_links_opened
 from messages.errors import Misconfigured
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.pages import PAGES, SECRET_PAGES
 from notifier.render import Renderer, preview_of
 from tests.unit.handlers.bench import example_programme

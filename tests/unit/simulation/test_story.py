@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from tests.simulation.judge import FULL_DAYS, NOT_IN_A_MONTH, NOT_IN_OUTBOX
 from tests.simulation.model.month import Month
 from tests.simulation.play import _timeline

@@ -15,7 +15,7 @@ import pytest
 from handlers.context import Programme
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
-from handlers.secrets.kept_bodies import open_body
+from handlers.secrets.stored_bodies import open_body
 from messages.codec import Limits, encode
 from messages.envelope import Envelope
 from messages.message import GROUPS, Message

@@ -14,7 +14,7 @@ from notifier.oauth import NoToken, OAuthClient, Tokens
 from notifier.smtp import SmtpSettings, SmtpTransport
 from workers.broker.connection import open_connection
 from workers.broker.management import Management
-from workers.cli.drug_loads import download
+from workers.cli.program_staff.drug_loads import download
 from workers.factory import open_store
 from workers.settings import load_settings
 

@@ -8,7 +8,7 @@ from aiormq.exceptions import ChannelPreconditionFailed
 from messages.errors import Malformed
 from workers.broker.channel import PublishingChannel
 from workers.client import Publisher
-from workers.web.entrance import on_error
+from workers.web.http_api import on_error
 
 TEXT = "PRECONDITION_FAILED - message size 2049 is larger than configured max size 2048"
 

@@ -11,9 +11,9 @@ from typing import Any, Final, cast
 
 from handlers.program.policy import Policy
 from handlers.switching.fills import check_fills
-from messages.asap.faults import Fault, Finding, Ledger, Subject
 from messages.asap.fields import ANIMAL, species_of
 from messages.asap.severities import CHECKS, CheckRules
+from messages.asap.validation_errors import Fault, Finding, Ledger, Subject
 from messages.asap.values import Pharmacy, Record
 from messages.errors import FieldFault
 from messages.fill_columns import COLUMNS, FIELDS, INGREDIENTS

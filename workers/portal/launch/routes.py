@@ -18,18 +18,18 @@ from messages.history import HistoryPersonChosen, HistoryRequested
 from messages.history_report import HistoryAnswer
 from messages.session import Launched, SessionLaunched
 from workers.fhir.question import Question, read_question
-from workers.portal import kept_pages
+from workers.portal import cached_pages
+from workers.portal.form_data import read_posted
 from workers.portal.launch.ehr import Chart, EhrClient
 from workers.portal.launch.failures import NO_REPORT, NOT_SEARCHED, Failure, explained
 from workers.portal.launch.keys import LaunchKeys
 from workers.portal.launch.oauth import ERROR_CODES
-from workers.portal.launch.visit import LaunchVisit
-from workers.portal.pages.answers import show_report
-from workers.portal.pages.requests import STATES, asked_for, choosing, read_request
-from workers.portal.posted import read_posted
+from workers.portal.launch.request_context import LaunchVisit
+from workers.portal.pages.clinicians.history_replies import show_report
+from workers.portal.pages.clinicians.requests import STATES, asked_for, choosing, read_request
+from workers.portal.request_context import Visit, result_of
 from workers.portal.sending import Sender
 from workers.portal.site import Ehr, Site
-from workers.portal.visit import Visit, result_of
 from workers.server_common.broker_logins import RateLimit
 from workers.server_common.guard import HEADERS
 
@@ -115,7 +115,7 @@ async def _come_back(site: Site, client: EhrClient, request: Request) -> Respons
             other_names=question.other_names or None,
             animal=question.animal,
         )
-        return await kept_pages.keep(visit, _show(visit, answer))
+        return await cached_pages.keep(visit, _show(visit, answer))
 
 
 def _question(site: Site, chart: Chart) -> Question:
@@ -143,18 +143,18 @@ async def _begin_session(visit: LaunchVisit, ehr: Ehr, chart: Chart, question: Q
 async def _page(site: Site, _: EhrClient, request: Request) -> Response:
     """Show a kept page again, or take a form."""
     with explained(NO_REPORT):
-        request, page_id = kept_pages.split_id(request)
+        request, page_id = cached_pages.split_id(request)
         if (keys := LaunchKeys.find(site, request, request.path_params["id"])) is None:
             raise Failure("session_over")
         visit = LaunchVisit(site, request, keys=keys)
         await visit.check_session()
         if request.method != "POST":
-            kept = await kept_pages.find(visit, page_id) if page_id else None
+            kept = await cached_pages.find(visit, page_id) if page_id else None
             return kept.shown(visit) if kept and kept.is_for(visit.visitor) else await _request_page(visit)
         visit.posted = await read_posted(request, 0)
         if not visit.is_form_current:
             raise Failure("bad_form")
-        return await kept_pages.keep(visit, await _request_page(visit))
+        return await cached_pages.keep(visit, await _request_page(visit))
 
 
 async def _request_page(visit: LaunchVisit) -> Response:
@@ -170,7 +170,7 @@ async def _request_page(visit: LaunchVisit) -> Response:
         request=request,
         asked=asked_for(request),
         choose=choose if is_choosing else None,
-        report=await kept_pages.bookmarked(visit, f"report {request.request_id}"),
+        report=await cached_pages.bookmarked(visit, f"report {request.request_id}"),
     )
 
 

@@ -9,7 +9,7 @@ from messages.lists.accounts import ListedAccount
 from messages.lists.pharmacies import OwnPharmacy
 from messages.lists.programme import ListedProgramme
 from messages.values.identifiers import dea_is_valid
-from workers.portal.visit import Visit
+from workers.portal.request_context import Visit
 
 
 async def load_default_answers(visit: Visit, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:

@@ -12,9 +12,9 @@ from messages.errors import Invalid
 from messages.list import OpenError
 from workers.portal.fields import Hidden
 from workers.portal.forms import Form
-from workers.portal.pages.fill import answers_of_fill
+from workers.portal.pages.dispensers.fill import answers_of_fill
+from workers.portal.request_context import Visit
 from workers.portal.routing import page
-from workers.portal.visit import Visit
 
 _BACK: Final = ("Dispensing reports", "/reports")
 

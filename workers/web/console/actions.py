@@ -8,7 +8,7 @@ from starlette.responses import Response
 
 from store.contract import Row
 from store.operations import overview
-from workers.web.console.visit import Visit
+from workers.web.console.request_context import Visit
 
 _ACTS_MAX: Final = 200
 

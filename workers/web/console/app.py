@@ -25,12 +25,12 @@ from workers.web.console import (
     outgoing,
     pauses,
     reporting,
+    safe_text,
     schedule,
     search,
-    shown,
-    stopped,
+    suppressed_addresses,
 )
-from workers.web.console.visit import Handler, Site, guarded, signed_in, signed_out
+from workers.web.console.request_context import Handler, Site, guarded, signed_in, signed_out
 
 ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("GET", "/", "look", now.now_page),
@@ -46,9 +46,9 @@ ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("POST", "/find", "look", messages.find),
     ("GET", "/outgoing", "look", outgoing.outgoing_page),
     ("POST", "/outgoing", "act", outgoing.decide),
-    ("GET", "/outgoing/stopped", "look", stopped.stopped_page),
-    ("POST", "/outgoing/stopped", "look", stopped.submit),
-    ("POST", "/outgoing/stopped/restore", "act", stopped.restore),
+    ("GET", "/outgoing/stopped", "look", suppressed_addresses.stopped_page),
+    ("POST", "/outgoing/stopped", "look", suppressed_addresses.submit),
+    ("POST", "/outgoing/stopped/restore", "act", suppressed_addresses.restore),
     ("GET", "/reporting", "look", reporting.reporting_page),
     ("GET", "/schedule", "look", schedule.schedule_page),
     ("POST", "/schedule", "act", schedule.decide),
@@ -96,5 +96,5 @@ async def _sign_out(site: Site, request: Request) -> Response:
 async def _away(site: Site, _: Request, error: Exception) -> Response:
     """Say that a key is missing, or that the database does not answer. The page that is open keeps its last state."""
     template = "key_missing.html" if isinstance(error, AuditKeyMissing) else "away.html"
-    text = site.templates.get_template(template).render(why=shown.words(str(error)))
+    text = site.templates.get_template(template).render(why=safe_text.words(str(error)))
     return HTMLResponse(text, 503)

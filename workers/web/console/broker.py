@@ -12,8 +12,8 @@ from store.operations.paused import RELAYS
 from workers.broker.findings import remedy
 from workers.broker.queue_depths import Depth, depths
 from workers.factory import examine_broker, management_of
-from workers.web.console import shown
-from workers.web.console.visit import Examined, Visit
+from workers.web.console import safe_text
+from workers.web.console.request_context import Examined, Visit
 
 
 async def broker_page(visit: Visit) -> Response:
@@ -33,7 +33,7 @@ async def broker_page(visit: Visit) -> Response:
     if why is not None:
         title = "RabbitMQ does not answer" if url else "No RabbitMQ is set"
     elif unread:
-        title = f"Nobody reads {shown.counted(len(unread), 'queue')}"
+        title = f"Nobody reads {safe_text.counted(len(unread), 'queue')}"
     else:
         title = "All queues are read"
     last = visit.site.examined

@@ -10,15 +10,15 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.operations.needs import running
+from handlers.operations.operator_alerts import running
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import Cause, Status
 from workers.operator_tools.operator_actions import DISCARD, REPLAY, Decision, spaced
 from workers.operator_tools.rehearsal import Rehearsal
-from workers.web.console import shown
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Tried, Visit
+from workers.web.console import safe_text
+from workers.web.console.request_context import Tried, Visit
+from workers.web.console.safe_text import Shown
 
 REHEARSED_MAX: Final = 200
 _PER_SECOND: Final = 20.0
@@ -45,7 +45,7 @@ async def failures_page(visit: Visit) -> Response:
     rows = [_Failures(failed.get(cause), retried.get(cause)) for cause in failed | retried]
     rows.sort(key=lambda row: not row.is_arriving)
     number = sum(one.count for one in status.causes)
-    title = f"{shown.counted(number, 'message')} failed" if number else "No message has failed"
+    title = f"{safe_text.counted(number, 'message')} failed" if number else "No message has failed"
     return await visit.page("failures", title, rows=rows)
 
 
@@ -59,8 +59,8 @@ async def cause_page(visit: Visit) -> Response:
         return await visit.page("solved", "These failures are solved")
     rows = await visit.site.store.read(lambda tx: dead_letters.newest_of_cause(tx, cause, most=_LISTED_MAX))
     failures, number = _Failures(failed, retried), failed.count if failed else 0
-    kind = shown.kind(failures.newest.kind)
-    counted = shown.counted(number, f"{kind} message")
+    kind = safe_text.kind(failures.newest.kind)
+    counted = safe_text.counted(number, f"{kind} message")
     title = f"{counted} failed" if number else f"{kind} messages fail and are tried again"
     rehearsal, tried = visit.site.rehearsals.get(cause), visit.site.tries.get(cause)
     return await visit.page(
@@ -93,7 +93,7 @@ async def decide(visit: Visit) -> Response:
 
 async def _perform(visit: Visit, chosen: str, numbers: Sequence[int], decision: Decision) -> Response:
     cause, site = visit.request.path_params["cause"], visit.site
-    path, messages = f"/failures/{cause}", shown.counted(len(numbers), "message")
+    path, messages = f"/failures/{cause}", safe_text.counted(len(numbers), "message")
     match chosen:
         case "try":
             tried = site.tries[cause] = replace(await _try_one(visit, numbers[0], decision), why=decision.why)
@@ -133,7 +133,7 @@ async def _try_one(visit: Visit, no: int, decision: Decision) -> Tried:
         message = await store.read(lambda tx: message_history.get(tx, seq))
         state = message["state"] if message is not None else "waiting"
         if state == "done":
-            return Tried(Shown(f"Message {seq} succeeded after {shown.span(visit.now - begun_at)}."), is_good=True)
+            return Tried(Shown(f"Message {seq} succeeded after {safe_text.span(visit.now - begun_at)}."), is_good=True)
         if state != "waiting":
             word = "was refused" if state == "refused" else "failed again"
             return Tried(Shown(f"Message {seq} {word}. Open it to see why."), is_good=False)

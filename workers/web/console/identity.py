@@ -19,8 +19,8 @@ from starlette.routing import Route
 from messages.tls import client_context
 from workers.infrastructure.logs import places
 from workers.settings.web import Right, WebSettings
+from workers.web.console.request_context import Site, signed_in, signed_out
 from workers.web.console.sign_in_causes import why_failed, why_no_rights
-from workers.web.console.visit import Site, signed_in, signed_out
 
 log = structlog.get_logger("pmp.web")
 

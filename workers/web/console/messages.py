@@ -21,9 +21,9 @@ from workers.operator_tools.operator_actions import (  # fmt: skip
     read_dead_letter,
     spaced,
 )
-from workers.web.console import search, shown
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Visit
+from workers.web.console import safe_text, search
+from workers.web.console.request_context import Visit
+from workers.web.console.safe_text import Shown
 
 _FOUND_MAX: Final = 20
 _NOT_RECEIVED: Final = "Nothing with this id, number or file name has been received."
@@ -49,7 +49,7 @@ async def find(visit: Visit) -> Response:
     listed += [ListedMessage(None, one.kind, RECEIVED, one.sender, one.message_id, one.received_at) for one in waiting]
     return await visit.page(
         "messages",
-        f"{shown.counted(len(listed), 'message')} found",
+        f"{safe_text.counted(len(listed), 'message')} found",
         rows=[search.shown_row(visit, one) for one in listed],
         is_full=len(found) == _FOUND_MAX,
         waiting=waiting,
@@ -72,7 +72,7 @@ async def message_page(visit: Visit, body: Shown | None = None) -> Response:
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
     fields = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=False)[1] if letter else {}
     return await visit.page(
-        "message", f"Message {seq}", seq=seq, message=row, state=shown.state(row["state"]), story=story, letter=letter,
+        "message", f"Message {seq}", seq=seq, message=row, state=safe_text.state(row["state"]), story=story, letter=letter,
         fields=fields, body=body, outcomes=WORDS,
     )  # fmt: skip
 
@@ -97,7 +97,7 @@ async def _rehearse(visit: Visit, no: int) -> str:
     """Say what would become of one message. Its transaction is rolled back."""
     found = await visit.site.rehearse([no])
     if found.done:
-        mails = f", and {shown.counted(found.mails, 'e-mail')} would be sent" if found.mails else ""
+        mails = f", and {safe_text.counted(found.mails, 'e-mail')} would be sent" if found.mails else ""
         return f"Rehearsed: it would succeed{mails}. Nothing was changed."
     for word, codes in (("be refused", found.refused), ("wait", found.waiting), ("fail again", found.failed)):
         if codes:
@@ -115,6 +115,6 @@ async def reveal(visit: Visit) -> Response:
     if letter is None or letter["seq"] != visit.request.path_params["seq"]:
         return visit.refuse(path, "There is no such content.")
     body, _ = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=True)
-    page = await message_page(visit, shown.revealed(body.decode("utf-8", "replace")))
+    page = await message_page(visit, safe_text.revealed(body.decode("utf-8", "replace")))
     page.headers["Refresh"] = f"{REVEALED_SECONDS}; url={path}"
     return page

@@ -9,13 +9,13 @@ from typing import Final
 
 from starlette.responses import Response
 
-from handlers.operations.need_help import HELP
-from handlers.operations.needs import Need, running
+from handlers.operations.alert_help import HELP
+from handlers.operations.operator_alerts import Need, running
 from store.operations.flow import Passed, totals
 from store.operations.overview import DAY
+from workers.web.console.request_context import Visit
+from workers.web.console.safe_text import Shown
 from workers.web.console.search import backlog_address
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Visit
 
 _BAR: Final = timedelta(minutes=15)
 _BARS: Final = 96

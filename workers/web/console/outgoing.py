@@ -15,9 +15,9 @@ from store.messaging.outbox import Channel
 from store.operations.message_history import addressee
 from store.operations.overview import OutboxCount
 from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
-from workers.web.console import shown
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Visit
+from workers.web.console import safe_text
+from workers.web.console.request_context import Visit
+from workers.web.console.safe_text import Shown
 
 _LISTED_MAX: Final = 100
 _DUE_MAX: Final = 10
@@ -42,7 +42,7 @@ async def outgoing_page(visit: Visit) -> Response:
     number = sum(row["number"] for row in counts)
     still = [need for need in seen.needs if need.name in ("mail_stands_still", "events_stand_still")]
     sent = sum(row.number for row in status.passed if row.kind == "mail" and row.outcome == "sent")
-    decisions = f"{shown.counted(number, 'decision')} to make" if number else "Nothing to decide"
+    decisions = f"{safe_text.counted(number, 'decision')} to make" if number else "Nothing to decide"
     return await visit.page(
         "outgoing", still[0].text if still else decisions,
         still=still, sent=sent, due=[_due(count, status.seen_at) for count in status.outbox if count.state == "due"],
@@ -53,9 +53,9 @@ async def outgoing_page(visit: Visit) -> Response:
 
 
 def _due(one: OutboxCount, now: datetime) -> Shown:
-    thing = f"{shown.at_most(one.count)} {_THINGS[one.channel]}{'s' if one.count > 1 else ''} due"
+    thing = f"{safe_text.at_most(one.count)} {_THINGS[one.channel]}{'s' if one.count > 1 else ''} due"
     is_late = one.oldest_at is not None and one.oldest_at < now
-    return shown.words(f"{thing}, the oldest for {age(one.oldest_at, now)}" if is_late else thing)
+    return safe_text.words(f"{thing}, the oldest for {age(one.oldest_at, now)}" if is_late else thing)
 
 
 async def decide(visit: Visit) -> Response:
@@ -69,7 +69,7 @@ async def decide(visit: Visit) -> Response:
     if decision is None:
         return visit.refuse("/outgoing")
     done = [no async for no, was_possible in action.perform(visit.site.store, numbers, decision) if was_possible]
-    messages = shown.counted(len(done), "message")
+    messages = safe_text.counted(len(done), "message")
     return visit.go("/outgoing", f"{messages} will {'be sent again' if action is SEND_AGAIN else 'never be sent'}.")
 
 
@@ -78,5 +78,9 @@ async def _try_now(visit: Visit) -> Response:
     if decision is None:
         return visit.refuse("/outgoing")
     number = await hurry_mails(visit.site.store, decision)
-    said = f"{shown.counted(number, 'e-mail')} will be tried now." if number else "No e-mail waits for a later attempt."
+    said = (
+        f"{safe_text.counted(number, 'e-mail')} will be tried now."
+        if number
+        else "No e-mail waits for a later attempt."
+    )
     return visit.go("/outgoing", said)

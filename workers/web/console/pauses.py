@@ -6,7 +6,7 @@ from starlette.responses import Response
 
 from handlers.sweeps import sweeps
 from store.operations import paused
-from workers.web.console.visit import Visit
+from workers.web.console.request_context import Visit
 
 
 async def pause(visit: Visit) -> Response:

@@ -7,9 +7,9 @@ from starlette.responses import Response
 from handlers.dispensing.deadlines import Overdue, overdue
 from store.contract import Transaction
 from store.dispensing import dispensers, submissions
-from workers.web.console import shown
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Visit
+from workers.web.console import safe_text
+from workers.web.console.request_context import Visit
+from workers.web.console.safe_text import Shown
 
 
 async def reporting_page(visit: Visit) -> Response:
@@ -22,7 +22,9 @@ async def reporting_page(visit: Visit) -> Response:
         return await dispensers.count_reporting(tx), await submissions.count_open_errors(tx), late
 
     number, errors, late = await visit.site.store.read(unit)
-    title = f"{shown.counted(len(late), 'pharmacy', 'pharmacies')} overdue" if late else "All pharmacies have reported"
+    title = (
+        f"{safe_text.counted(len(late), 'pharmacy', 'pharmacies')} overdue" if late else "All pharmacies have reported"
+    )
     return await visit.page(
         "reporting", title if number else "No pharmacy is registered",
         note=Shown(f"{today:%A, %-d %B}: {number - len(late):,} of {number:,} have reported."),

@@ -7,14 +7,14 @@ from datetime import date, datetime, timedelta, tzinfo
 
 from starlette.responses import Response
 
-from handlers.operations.needs import late_sweeps
+from handlers.operations.operator_alerts import late_sweeps
 from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
 from workers.operator_tools.operator_actions import run_sweep
 from workers.scheduler.scheduler import Scheduler
-from workers.web.console import shown
+from workers.web.console import safe_text
 from workers.web.console.pauses import pause
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Visit
+from workers.web.console.request_context import Visit
+from workers.web.console.safe_text import Shown
 
 
 async def schedule_page(visit: Visit) -> Response:
@@ -33,7 +33,7 @@ async def schedule_page(visit: Visit) -> Response:
 def _times(sweep: AnySweep, now: datetime, zone: tzinfo) -> tuple[str, datetime]:
     """Return how often a sweep runs, and when it runs next."""
     if isinstance(sweep, IntervalSweep):
-        return f"every {shown.span(sweep.every)}", sweep.slot(now) + sweep.every
+        return f"every {safe_text.span(sweep.every)}", sweep.slot(now) + sweep.every
     today = datetime.combine(now.astimezone(zone).date(), sweep.at, tzinfo=zone)
     return f"daily at {sweep.at:%H:%M}", today if today > now else today + timedelta(days=1)
 
@@ -62,14 +62,14 @@ async def _run(visit: Visit, scheduler: Scheduler, sweep: AnySweep, on: date) ->
     if written is None:
         return visit.refuse("/schedule", f"Nothing was done. {sweep.name} has already run for {on:%-d %B}.")
     what = "row" if isinstance(sweep, ChoreSweep) else "message"
-    return visit.go("/schedule", f"{sweep.name} ran for {on:%-d %B}: {shown.counted(written, what)}.")
+    return visit.go("/schedule", f"{sweep.name} ran for {on:%-d %B}: {safe_text.counted(written, what)}.")
 
 
 def _would_send(sweep: AnySweep, on: date, found: Counter[str]) -> str:
     if isinstance(sweep, ChoreSweep):
         return f"{sweep.name} sends nothing. It deletes old rows."
     notices = ", ".join(f"{number:,} {notice}" for notice, number in sorted(found.items()))
-    what = f"{shown.counted(found.total(), 'message')}: {notices}. Nothing was sent now." if found else "nothing."
+    what = f"{safe_text.counted(found.total(), 'message')}: {notices}. Nothing was sent now." if found else "nothing."
     return f"For {on:%-d %B}, {sweep.name} would send {what}"
 
 

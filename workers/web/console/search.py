@@ -15,9 +15,9 @@ from store.contract import Transaction
 from store.messaging import message_search
 from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Found, ListedMessage, WrongFilter
 from workers.operator_tools.message_filters import CUT_SHORT, FIELDS, STATES, find_messages, read_filters
-from workers.web.console import shown
-from workers.web.console.shown import Shown
-from workers.web.console.visit import Visit
+from workers.web.console import safe_text
+from workers.web.console.request_context import Visit
+from workers.web.console.safe_text import Shown
 
 _LISTED_MAX: Final = 50
 _SUGGESTED_MAX: Final = 500
@@ -55,11 +55,11 @@ def shown_row(visit: Visit, message: ListedMessage) -> Mapping[str, object]:
     """Return one message as a list shows it."""
     return {
         "seq": message.seq,
-        "id": shown.identifier(message.message_id),
-        "kind": shown.kind(message.kind),
+        "id": safe_text.identifier(message.message_id),
+        "kind": safe_text.kind(message.kind),
         "sender": Shown(message.sender),
-        "received": shown.exactly(message.received_at, visit.site.programme.policy.zone),
-        "state": shown.state(message.state),
+        "received": safe_text.exactly(message.received_at, visit.site.programme.policy.zone),
+        "state": safe_text.state(message.state),
     }
 
 
@@ -72,7 +72,7 @@ def _check_names(asked: QueryParams) -> None:
     """Refuse a filter that would be ignored."""
     for name in asked:
         if name not in FIELDS:
-            raise WrongFilter(shown.identifier(name), f"There is no such filter. Use {', '.join(FIELDS)}.")
+            raise WrongFilter(safe_text.identifier(name), f"There is no such filter. Use {', '.join(FIELDS)}.")
         if len(asked.getlist(name)) > 1:
             raise WrongFilter(name, "Give this filter only once.")
 

@@ -11,7 +11,7 @@ from typing import Final, get_args
 from store.contract import Store
 from store.operations import sign_ins
 from workers.settings.web import Right
-from workers.web.console.shown import Shown
+from workers.web.console.safe_text import Shown
 
 RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
 

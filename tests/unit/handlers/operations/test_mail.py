@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from handlers.operations import needs
+from handlers.operations import operator_alerts
 from handlers.operations.bounces import statuses_of_site
 from handlers.outcomes import DONE, Outcome, Refuse
 from handlers.program.policy import Policy
@@ -91,7 +91,7 @@ def _others(number):
 
 
 async def _alerts(bench):
-    seen = await bench.store.read(lambda tx: needs.look(tx, Policy(), bench.now))
+    seen = await bench.store.read(lambda tx: operator_alerts.look(tx, Policy(), bench.now))
     return [need.about for need in seen.needs if need.name == "bounces_for_site"]
 
 

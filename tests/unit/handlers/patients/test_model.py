@@ -4,8 +4,8 @@ from math import log2
 
 import pytest
 
-from handlers.patients.forms import form_of_names, street_in
 from handlers.patients.model import Counts, best_of, compare
+from handlers.patients.name_variants import form_of_names, street_in
 
 L, F = log2(20_000 / 4), log2(20_000 / 40)
 S, R = -20 + L + F + 15, -2 + 7 + 6 + 1

@@ -10,7 +10,7 @@ from unittest.mock import patch
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from messages.asap.plain import plain_fields
+from messages.asap.normalization import plain_fields
 from messages.asap.reader import Reading
 from messages.asap.records import SegmentReader
 from messages.asap.table import VERSIONS, table

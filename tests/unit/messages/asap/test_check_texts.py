@@ -7,9 +7,9 @@ from datetime import date
 
 import pytest
 
-from messages.asap.faults import Finding, Ledger
 from messages.asap.severities import CHECKS, CheckRules
 from messages.asap.table import VERSIONS, named, table
+from messages.asap.validation_errors import Finding, Ledger
 
 
 @pytest.mark.parametrize("check", CHECKS)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.simulation.__main__ import simulate
-from workers.cli import checkout
+from workers.cli.services import checkout
 
 
 @pytest.mark.parametrize("name", ["demo", "simulate"])

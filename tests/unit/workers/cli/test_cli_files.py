@@ -25,8 +25,8 @@ from workers._legacy import read_unpacked
 from workers.broker.channel import PublishingChannel
 from workers.cli import main
 from workers.cli.files import Body, packed
-from workers.cli.history import write_page
-from workers.cli.submissions import show_answer
+from workers.cli.program_staff.history import write_page
+from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher
 
 SAMPLE = SAMPLES / "accepted.clean.version-5.0.dat"
@@ -135,7 +135,7 @@ def test_reports_received_before_the_broker_went_away_are_told(
     """One document all the same: a report for each answered file, who may have arrived and as what, who was not sent."""
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
     monkeypatch.setattr(EndsAfter, "answered_max", answered)
-    monkeypatch.setattr("workers.cli.submit.Publisher", EndsAfter)
+    monkeypatch.setattr("workers.cli.senders.submit.Publisher", EndsAfter)
     files = [tmp_path / f"{name}.dat" for name in "abcd"]
     for file in files:
         file.write_bytes(SAMPLE.read_bytes())
@@ -204,7 +204,7 @@ def test_a_file_that_is_too_large_stops_the_run_with_what_was_received(
     """It is the input's fault, and the report before it is told."""
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
     monkeypatch.setenv("PMP_FILE_BYTES_MAX", "10000")
-    monkeypatch.setattr("workers.cli.submit.Publisher", EndsAfter)
+    monkeypatch.setattr("workers.cli.senders.submit.Publisher", EndsAfter)
     large = tmp_path / "large.dat"
     large.write_bytes(bytes(10_001))
     code, out, _ = pmp("submit", str(SAMPLE), str(large), "--no-gzip", "--json")
@@ -221,7 +221,7 @@ def test_a_refused_file_is_shown_with_its_report(site: Path, pmp: Pmp, monkeypat
         return Answer(status="refused", message_id="m", kind=kind, code="nothing_stored", text=text, result=result)
 
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
-    monkeypatch.setattr("workers.cli.submit.Publisher", EndsAfter)
+    monkeypatch.setattr("workers.cli.senders.submit.Publisher", EndsAfter)
     monkeypatch.setattr(EndsAfter, "ask_body", refused)
     code, out, _ = pmp("submit", str(SAMPLE))
     assert (code, out.splitlines()) == (1, [f"{SAMPLE.name}: refused. {text} (ASAP 5.0, transaction T1)"])

@@ -7,7 +7,7 @@ import pytest
 import time_machine
 
 from messages.answer import Answer
-from workers.cli import history
+from workers.cli.program_staff import history
 from workers.history_client import HistoryClient, NotAnswered
 
 

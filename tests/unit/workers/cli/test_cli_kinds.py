@@ -10,7 +10,7 @@ from messages.codec import Limits, decode
 from messages.envelope import JSON, Envelope
 from messages.message import kinds
 from tests.unit.workers.cli.filled_store import Pmp
-from workers.cli.kinds import model_of, schema_of
+from workers.cli.senders.kinds import model_of, schema_of
 
 
 def test_every_kind_is_listed(pmp: Pmp) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from handlers.secrets import Vault, new_private_key
-from handlers.secrets.kept_bodies import seal_body
+from handlers.secrets.stored_bodies import seal_body
 from messages.redaction import shapes_of
 from store.contract import Transaction
 from store.messaging import dead_letters, inbox

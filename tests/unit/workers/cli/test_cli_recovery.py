@@ -37,8 +37,8 @@ def test_a_proof_does_not_give_an_unknown_count_as_zero(site, pmp, monkeypatch, 
     async def queues_of(_):
         return [Depth(f"pmp.q{no}", 0, 1, count) for no, count in enumerate(counts)], None
 
-    monkeypatch.setattr("workers.cli.proof.queues_of", queues_of)
-    monkeypatch.setattr("workers.cli.proof._DEAD_LETTERS_MOVE_SECONDS", 0)
+    monkeypatch.setattr("workers.cli.operators.integrity_check.queues_of", queues_of)
+    monkeypatch.setattr("workers.cli.operators.integrity_check._DEAD_LETTERS_MOVE_SECONDS", 0)
     assert pmp("migrate")[0] == 0
     assert json.loads(pmp("prove", "--json")[1])["hidden"] == hidden
 
@@ -61,7 +61,7 @@ def recovered(site, pmp, monkeypatch):
     monkeypatch.setenv("PMP_SPEAKS_FOR", '{"chain": []}')
     monkeypatch.setenv("PMP_SUBMITTERS", '{"chain": "reports@example.org"}')
     monkeypatch.setattr("workers.recovery.journal._read", no_journal)
-    for module in ("workers.cli.recover", "workers.startup.process"):
+    for module in ("workers.cli.operators.recover", "workers.startup.process"):
         monkeypatch.setattr(f"{module}.now", lambda: CREATED + timedelta(hours=4))
     code, out, _ = pmp("recover", "--json")
     assert (code, [one["code"] for one in json.loads(out)["findings"]]) == (1, ["no_journal"])

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from handlers.secrets import SealingKey, Vault
-from notifier.catalogue import catalogue
+from notifier.catalog import catalogue
 from notifier.folder import read_folder
 from tests.unit.workers.cli.filled_store import Pmp
 from workers.settings import load_settings

@@ -7,7 +7,7 @@ from datetime import date
 import pytest
 
 from messages.list import DueReview, ListedPatient, ListPage
-from workers.cli import lists
+from workers.cli.senders import lists
 
 
 async def test_all_lists_are_named_with_their_readers(capsys: pytest.CaptureFixture[str]) -> None:

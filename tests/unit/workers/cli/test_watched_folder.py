@@ -10,8 +10,8 @@ import pytest
 from messages.answer import Answer
 from messages.errors import BrokerAway
 from messages.files.uploads import message_id_of
-from workers.cli import watch
-from workers.cli.watched_folder import WatchedFolder, write_report
+from workers.cli.senders import watch
+from workers.cli.senders.watched_folder import WatchedFolder, write_report
 
 
 def put(file, content, changed_at=0):

@@ -11,7 +11,7 @@ import pytest
 
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault, new_private_key
-from handlers.secrets.kept_bodies import REFUSED_BYTES_MAX, open_body, seal_body
+from handlers.secrets.stored_bodies import REFUSED_BYTES_MAX, open_body, seal_body
 from messages.codec import Limits
 from messages.envelope import BEGINNING_BYTES, Envelope, Whole, digest_of
 from messages.errors import Permanent

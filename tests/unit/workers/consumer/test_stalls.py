@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from handlers.operations import needs
+from handlers.operations import operator_alerts
 from handlers.program.policy import Policy
 from messages.errors import BrokerAway, StoreAway, StoreFull
 from store.operations import flow
@@ -64,7 +64,7 @@ class Worker:
         await self.store.write(lambda tx: flow.beat(tx, row, {}))
 
     async def alerts(self):
-        seen = await self.store.read(lambda tx: needs.look(tx, Policy(), self.clock()))
+        seen = await self.store.read(lambda tx: operator_alerts.look(tx, Policy(), self.clock()))
         return {need.name: need.text for need in seen.needs}
 
 

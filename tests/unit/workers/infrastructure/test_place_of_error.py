@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from handlers.operations.needs import shown_kind
+from handlers.operations.operator_alerts import shown_kind
 from workers.infrastructure.logs import place_of
 
 
@@ -12,5 +12,5 @@ def test_the_innermost_line_of_our_code_is_named() -> None:
     """With its folder, because two folders may have a file of the same name."""
     with pytest.raises(TypeError) as raised:
         shown_kind([])  # type: ignore[arg-type]
-    assert place_of(raised.value).startswith("handlers/operations/needs.py:")
+    assert place_of(raised.value).startswith("handlers/operations/operator_alerts.py:")
     assert place_of(raised.value).endswith(" shown_kind")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from handlers.operations import needs
+from handlers.operations import operator_alerts
 from handlers.program.policy import Policy
 from messages.errors import BrokerAway, StoreAway
 from store.contract import is_postgres
@@ -20,10 +20,10 @@ from store.statements import statements
 from tests.helpers.databases import change, create_tables, rows, sqlite_store
 from tests.helpers.servers import fresh_database
 from tests.unit.workers.processing import BEGIN, bench, registration, threads, ticket, withdrawal  # noqa: F401
-from workers.backlog.turns import Turns
+from workers.backlog.sender_batches import Turns
 from workers.consumer.attempt import Attempt
 from workers.consumer.quarantine import Quarantine
-from workers.recovery.notes import Chain, NotedStore, NoteWriter
+from workers.recovery.change_records import Chain, NotedStore, NoteWriter
 
 KEYS = {"old": b"o" * 32}
 
@@ -248,7 +248,7 @@ async def test_without_a_journal_nothing_is_captured(site):
 
 async def test_a_finding_needs_an_operator_until_it_is_checked(bench):  # noqa: F811
     async def urgent():
-        seen = await bench.store.read(lambda tx: needs.look(tx, Policy(), BEGIN))
+        seen = await bench.store.read(lambda tx: operator_alerts.look(tx, Policy(), BEGIN))
         return [(one.urgency, one.detail) for one in seen.needs if one.name == "recovery_incomplete"]
 
     await bench.store.write(lambda tx: journal.add_finding(tx, journal.Finding("gap", "A day is missing."), BEGIN))

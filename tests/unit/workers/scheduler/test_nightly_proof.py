@@ -11,11 +11,11 @@ import pytest
 
 from handlers.program.policy import Policy
 from store.messaging import inbox
-from store.operations import proofs
-from store.operations.proofs import Proof
+from store.operations import integrity_checks
+from store.operations.integrity_checks import Proof
 from tests.conformance.examples import received_message
 from tests.helpers.databases import sqlite_store
-from workers.scheduler.nightly_proof import NightlyProof
+from workers.scheduler.nightly_integrity_check import NightlyProof
 
 TONIGHT = datetime(2026, 11, 24, 7, 0, tzinfo=UTC)  # 2 a.m. at the programme
 
@@ -41,7 +41,7 @@ async def test_one_machine_proves_the_store_each_night(tmp_path: Path) -> None:
         assert await proved(TONIGHT + timedelta(hours=2)) == 0
         assert await proved(TONIGHT + timedelta(hours=23)) == 0
         assert await proved(TONIGHT + timedelta(hours=24)) == 1
-        await store.write(lambda tx: proofs.record(tx, Proof(now, 0)))
+        await store.write(lambda tx: integrity_checks.record(tx, Proof(now, 0)))
         assert await proved(TONIGHT + timedelta(hours=25)) == 1
         assert await proved(TONIGHT + timedelta(hours=48)) == 2
 

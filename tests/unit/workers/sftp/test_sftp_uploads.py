@@ -21,11 +21,11 @@ from messages.files.uploads import message_id_of
 from workers.cli.files import packed
 from workers.settings import load_settings
 from workers.settings.descriptions import shown
-from workers.sftp.courier import Courier
 from workers.sftp.folder import Intake
 from workers.sftp.keys import host_keys, public_key
 from workers.sftp.server import listening_for_uploads
 from workers.sftp.spool import entries_in, opened_spool
+from workers.sftp.spool_publisher import Courier
 
 HOST_KEY = asyncssh.generate_private_key("ssh-ed25519")
 LIMITS = Limits(file_bytes_max=1000, file_unpacked_bytes_max=100_000)

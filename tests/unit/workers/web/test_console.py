@@ -13,9 +13,9 @@ import pytest
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, inbox
 from store.messaging.dead_letters import Reason
-from store.operations import flow, proofs
+from store.operations import flow, integrity_checks
 from store.operations.audit import Head
-from store.operations.proofs import Proof
+from store.operations.integrity_checks import Proof
 from tests.helpers.console import every_page, site_of
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.running import process
@@ -26,10 +26,10 @@ from tests.unit.workers.processing import Bench, bench, threads, ticket
 from workers.infrastructure.heartbeat import Heartbeat
 from workers.settings import load_settings
 from workers.settings.web import Right
-from workers.web.console import shown
+from workers.web.console import safe_text
 from workers.web.console.app import ROUTES, console_app
+from workers.web.console.request_context import Site
 from workers.web.console.sessions import RIGHTS
-from workers.web.console.visit import Site
 from workers.web.role import new_link
 
 __all__ = ["bench", "threads"]  # fixtures
@@ -254,16 +254,16 @@ async def test_a_content_is_revealed_after_it_is_recorded(desk: Desk) -> None:
 async def test_the_last_proof_is_beside_the_actions(desk: Desk, faults: int, text: str) -> None:
     """Operators see whether somebody has changed the audit trail."""
     proof = Proof(datetime.now(UTC), faults, [Head(0, 1, "abc")])
-    await desk.site.store.write(lambda tx: proofs.record(tx, proof))
+    await desk.site.store.write(lambda tx: integrity_checks.record(tx, proof))
     await desk.sign_in()
     assert text in (await desk.browser.get("/actions")).text
 
 
 def test_a_page_refuses_plain_text() -> None:
     """Only text that was made for pages can be shown. The error does not repeat the text."""
-    assert shown.finalize(shown.words("Ask bo@example.org.")) == "Ask b***@example.org."
+    assert safe_text.finalize(safe_text.words("Ask bo@example.org.")) == "Ask b***@example.org."
     with pytest.raises(TypeError, match=r"^A page may not show a str\.$"):
-        shown.finalize(SECRET)
+        safe_text.finalize(SECRET)
 
 
 async def test_a_template_shows_the_text_of_a_row_only_through_a_filter(desk):

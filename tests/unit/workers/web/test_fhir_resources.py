@@ -43,9 +43,9 @@ from tests.unit.workers.patient_report.test_page import (
 )
 from workers.fhir.elements import ANIMAL
 from workers.fhir.question import read_question
+from workers.fhir.response import as_parameters, outcome_only
 from workers.history_client import NotAnswered
-from workers.web.fhir.answer import as_parameters, outcome_only
-from workers.web.fhir.front import failed, refusal
+from workers.web.fhir_routes import failed, refusal
 
 SOURCE = "https://pmp.example.org/fhir"
 QUESTION = json.loads((ROOT / "examples/fhir_history.json").read_text())

@@ -12,9 +12,9 @@ from messages.message import kinds
 from messages.problems import problems
 from tests.helpers.web import Browser
 from workers.web import specifications
-from workers.web.entrance import file_name_in
 from workers.web.guide.fields import fields_of
 from workers.web.guide.pages import guide_routes
+from workers.web.http_api import file_name_in
 
 
 @pytest.fixture

@@ -1,0 +1,1 @@
+"""Commands that set up a site: the broker, keys, settings and the first administrator."""

@@ -1,0 +1,1 @@
+"""Commands with which operators monitor and repair a running site."""

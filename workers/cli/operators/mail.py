@@ -1,0 +1,180 @@
+"""`pmp mail`: read the e-mails in the mail folder, and preview every notice."""
+
+from __future__ import annotations
+
+import webbrowser
+from collections.abc import Iterable
+from datetime import UTC
+from email.utils import parsedate_to_datetime
+from pathlib import Path
+from typing import Annotated
+
+from cyclopts import App, Parameter
+
+from handlers.program.dates import moment_text
+from messages.errors import Misconfigured, Permanent
+from notifier.address import mailbox
+from notifier.catalog import catalogue
+from notifier.folder import read_folder
+from notifier.render import page_of, preview_of
+from notifier.template_variables import Fact
+from notifier.transport import ServerMisconfigured
+from store.contract import as_text
+from store.messaging import outbox
+from store.messaging.outbox import OutgoingMessage
+from workers.cli.app import AsJson, WrongUse, existing_store, site_settings
+from workers.cli.files import writing
+from workers.cli.operators.bounces import bounce
+from workers.cli.operators.suppressed_addresses import restore, stopped
+from workers.cli.output import hint, moment, print_json, print_list, say
+from workers.factory import now, renderer_of, transport_of
+
+app = App(name="mail", help="Read the e-mails in the mail folder. Preview every notice.")
+app.command(bounce)
+app.command(stopped)
+app.command(restore)
+
+
+@app.command(name="list")
+def list_(*, json: AsJson = False) -> None:
+    """List the e-mails in the mail folder, oldest first."""
+    settings = site_settings()
+    mails = [
+        {"id": mail.id, "notice": mail.notice, "date": _utc(mail.date), "to": mail.to, "subject": mail.subject}
+        for mail in read_folder(settings.mail_folder)
+    ]
+    if settings.transport != "folder":
+        hint("E-mails go to a mail server (PMP_TRANSPORT=smtp): see `pmp outbox list --all --channel mail`.")
+    print_list(
+        "E-mails",
+        mails,
+        {
+            "id": lambda mail: mail["id"][:12],
+            "date": lambda mail: moment(mail["date"]),
+            "notice": "notice",
+            "to": "to",
+            "subject": "subject",
+        },
+        json=json,
+        next_steps=["`pmp mail show ID` shows one"],
+    )
+
+
+@app.command(name="show")
+def show(mail_id: Annotated[str, Parameter(help="The id, or its beginning.")], /, *, json: AsJson = False) -> None:
+    """Show one e-mail as text."""
+    folder = site_settings().mail_folder
+    if not folder.is_dir():
+        raise Misconfigured("The mail folder does not exist. Check PMP_MAIL_FOLDER.")
+    found = [mail for mail in read_folder(folder) if mail.id.startswith(mail_id)]
+    exact = [mail for mail in found if mail.id == mail_id]
+    if len(exact or found) != 1:
+        raise Permanent("Several e-mails have an id that begins like this." if found else "There is no such e-mail.")
+    mail = (exact or found)[0]
+    if json:
+        print_json(mail)
+        return
+    say(f"To: {mail.to}\nDate: {mail.date}\nSubject: {mail.subject}\n\n{mail.text.rstrip()}")
+
+
+@app.command
+async def test(address: Annotated[str, Parameter(help="The address to send to.")], /, *, json: AsJson = False) -> None:
+    """Send a test e-mail through the outbox, as all others are sent. `pmp outbox list --all` shows the result.
+
+    Exit code 78: the mail server refuses the login. Then nothing is sent.
+    """
+    settings, at = site_settings(), now()
+    there = moment_text(at, settings.programme)
+    staged = OutgoingMessage(
+        "mail", "administrators.test_message", mailbox(address), {"sent_at_text": there},
+        key=f"administrators.test_message:{at.isoformat()}",
+    )  # fmt: skip
+    async with transport_of(settings) as mail_server:
+        found = await mail_server.probe()
+    if isinstance(found, ServerMisconfigured):
+        raise Misconfigured(f"Nothing was sent: {found.why}.")
+    async with existing_store(settings) as store:
+        await store.write(lambda tx: outbox.stage_all(tx, [staged], at))
+    if found is not None:
+        hint(f"warning: {found.reply}. The relay tries again until it works.")
+    if json:
+        print_json({"notice": staged.name, "to": staged.destination, "staged_at": at})
+        return
+    say("The test e-mail is in the outbox. A running relay sends it within seconds.")
+
+
+@app.command
+def templates(*, json: AsJson = False) -> None:
+    """List every notice: to whom it is sent, by which rule, and when.
+
+    "if unclear" says what happens if nobody knows whether the e-mail arrived: it is sent again, or held for an operator.
+
+    Exit code 78: one of this site's own templates is wrong.
+    """
+    renderer_of(site_settings()).check()
+    names = "name purpose audience rule on_unknown deadline_days digest".split()
+    notices = [{name: getattr(one, name) for name in names} | {"facts": _shapes(one.facts)} for one in catalogue()]
+    print_list(
+        "Notices",
+        notices,
+        {
+            "notice": "name",
+            "to": "audience",
+            "rule": "rule",
+            "if unclear": "on_unknown",
+            "when": "purpose",
+        },
+        json=json,
+        next_steps=["`pmp mail preview NOTICE` shows one with made-up data"],
+    )
+
+
+@app.command
+def preview(
+    name: Annotated[str, Parameter(help="The notice, from `pmp mail templates`.")],
+    /,
+    *,
+    text: Annotated[bool, Parameter(negative="", help="Show the text. This is the default.")] = False,
+    html: Annotated[Path | None, Parameter(help="Write the HTML into this file.")] = None,
+    open_page: Annotated[
+        Path | None, Parameter(help="Write a page with subject, HTML and text into this file, and open it.")
+    ] = None,
+    json: AsJson = False,
+) -> None:
+    """Show a notice as this site would send it, with made-up data.
+
+    Exit code 1: there is no such notice.
+    """
+    if sum((text, html is not None, open_page is not None, json)) > 1:
+        raise WrongUse("Use only one of --text, --html, --open-page and --json.")
+    settings = site_settings()
+    found = preview_of(renderer_of(settings).preview(name))
+    if json:
+        print_json(found)
+    elif html is not None:
+        _written(html, found.html)
+    elif open_page is not None:
+        _written(open_page, page_of(found))
+        if not webbrowser.open(open_page.resolve().as_uri()):
+            hint("There is no browser here. Open the file on another machine.")
+    else:
+        say(f"From: {found.sender}\nTo: {found.to}\nSubject: {found.subject}\n\n{found.text.rstrip()}")
+
+
+def _utc(date: str) -> str:
+    """Return the moment of a Date header as the store writes moments."""
+    return as_text(parsedate_to_datetime(date).astimezone(UTC))
+
+
+def _shapes(facts: Iterable[Fact]) -> dict[str, object]:
+    """Return the type of each fact as in notice.toml; for a table, its fields."""
+    return {
+        fact.name: _shapes(fact.fields) if fact.fields else f"{fact.shape}{'?' if fact.optional else ''}"
+        for fact in facts
+    }
+
+
+def _written(file: Path, content: str) -> None:
+    with writing(file, permissions=0o666) as out:
+        out.write(content)
+    hint(f"Written: {file}")

@@ -1,0 +1,1 @@
+"""Commands with which program staff read and maintain the program's data."""

@@ -1,0 +1,1 @@
+"""Commands for pharmacies and developers who send files and messages."""

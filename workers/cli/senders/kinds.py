@@ -1,0 +1,194 @@
+"""`pmp kinds` and `pmp publish`: what each kind of message must contain, and how to send one."""
+
+from __future__ import annotations
+
+import json as jsonlib
+from asyncio import CancelledError
+from collections.abc import Mapping
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Annotated, Literal
+
+from cyclopts import App, Parameter
+
+from messages.answer import Answer
+from messages.envelope import ASAP, JSON
+from messages.errors import BrokerAway
+from messages.files.archives import ArchiveLimits, only_file_of
+from messages.message import Message, kinds
+from messages.samples import sample_of
+from workers.broker.topology import INBOUND
+from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
+from workers.cli.files import APP_ID, naming, read, telling_of_silence
+from workers.cli.output import hint, print_json, print_list, print_table, say, say_folded
+from workers.cli.program_staff.submissions import show_answer
+from workers.client import Publisher, new_message_id
+from workers.web import specifications
+
+app = App(name="kinds", help="List the kinds of messages. Show what one must contain, and what is answered.")
+
+_FORMATS = {"openapi": specifications.openapi, "asyncapi": specifications.asyncapi}
+
+KindName = Annotated[str, Parameter(help="For example ticket.opened. `pmp kinds list` shows all.")]
+
+
+@app.command(name="list")
+def list_(*, json: AsJson = False) -> None:
+    """List every kind of message.
+
+    "waits for" is the field that names something which must exist first. Until then the message waits.
+    """
+    print_list(
+        "Kinds of messages",
+        [_description(model) for model in kinds().values()],
+        {"kind": "kind", "waits for": "builds_on", "meaning": "says"},
+        json=json,
+        next_steps=["`pmp kinds show KIND` shows properties, JSON Schema, a sample and the answer"],
+    )
+
+
+@app.command
+def show(kind: KindName, /, *, json: AsJson = False) -> None:
+    """Show how to send one kind: AMQP properties, JSON Schema of the body, a sample, and JSON Schema of the answer."""
+    model = model_of(kind)
+    schema, sample, answer = schema_of(model), _sample(model), Answer.model_json_schema()
+    if json:
+        print_json(
+            _description(model)
+            | {"properties": properties_of(model), "schema": schema, "sample": sample, "answer_schema": answer}
+        )
+        return
+    say_folded(f"{kind}: {_says(model)}")
+    rows = [(one["name"], "yes" if one["required"] else "no", one["value"]) for one in properties_of(model)]
+    print_table("AMQP properties", ["property", "required", "value"], rows)
+    say(f"Body: {jsonlib.dumps(schema, indent=2) if schema else 'the bytes of an ASAP file. `pmp check` checks one.'}")
+    say(f"Sample: {sample if isinstance(sample, str) else jsonlib.dumps(sample, indent=2)}")
+    say(f"Answer: {jsonlib.dumps(answer, indent=2)}")
+
+
+@app.command
+def describe(
+    format_: Annotated[Literal["openapi", "asyncapi"], Parameter(help="openapi: for HTTP. asyncapi: for RabbitMQ.")], /
+) -> None:
+    """Print a description of all kinds for programs, such as generators of clients."""
+    print_json(_FORMATS[format_]())
+
+
+def model_of(kind: str) -> type[Message]:
+    """Return the model of a kind.
+
+    Raises:
+        WrongUse: there is no such kind. Similar ones are named.
+    """
+    model = kinds().get(kind)
+    if model is None:
+        near = get_close_matches(kind, kinds()) or [
+            one for one in kinds() if one.startswith(f"{kind.partition('.')[0]}.")
+        ]
+        advice = f"Did you mean {' or '.join(near)}?" if near else "`pmp kinds list` shows all."
+        raise WrongUse(f'Unknown kind of message "{kind}". {advice}')
+    return model
+
+
+def properties_of(model: type[Message]) -> list[dict[str, object]]:
+    """Return what a sender must give to RabbitMQ beside the body, with the names of AMQP."""
+    is_file = model.content_type == ASAP
+    rows = [
+        ("exchange", True, INBOUND),
+        ("routing key", True, model.kind),
+        ("mandatory", True, "true: then RabbitMQ returns a message that no queue takes"),
+        ("delivery_mode", True, "2 (persistent)"),
+        (
+            "message_id",
+            True,
+            "your own id, at most 255 bytes. The same id means the same message: it takes effect once",
+        ),
+        ("type", True, model.kind),
+        ("content_type", True, model.content_type),
+        (
+            "user_id",
+            True,
+            "your broker user. It must be allowed to send this kind (PMP_PUBLISHERS)" + _speaks_for(model),
+        ),
+        ("content_encoding", False, "gzip, if the body is compressed"),
+        ("reply_to", False, "the queue for the answer. Its correlation_id is your message_id"),
+        *([("header file_name", False, "the name of the file, for reports")] if is_file else []),
+    ]
+    return [{"name": name, "required": required, "value": value} for name, required, value in rows]
+
+
+def _speaks_for(model: type[Message]) -> str:
+    groups = [group.replace("_", " ") for group in model.acted_by.values() if group != "anyone"]
+    return f" and speak for {' or '.join(groups)} (PMP_SPEAKS_FOR)" if groups and not model.sender_may_act else ""
+
+
+def schema_of(model: type[Message]) -> Mapping[str, object] | None:
+    """Return the JSON Schema of the body; None if the body is not JSON."""
+    if model.content_type != JSON:
+        return None
+    dialect = "https://json-schema.org/draft/2020-12/schema"
+    return {"$schema": dialect} | model.model_json_schema() | {"title": model.kind}
+
+
+def _description(model: type[Message]) -> dict[str, object]:
+    return {
+        "kind": model.kind,
+        "family": model.family,
+        "content_type": model.content_type,
+        "builds_on": model.builds_on or None,
+        "says": _says(model),
+    }
+
+
+def _says(model: type[Message]) -> str:
+    return " ".join((model.__doc__ or "").split("\n\n")[0].replace("``", "`").split())
+
+
+def _sample(model: type[Message]) -> object:
+    text = sample_of(model)
+    return jsonlib.loads(text) if model.content_type == JSON else text
+
+
+async def publish(
+    kind: KindName,
+    file: Annotated[Path, Parameter(help="The file with the body: JSON, or an ASAP file.")],
+    /,
+    *,
+    message_id: MessageId = "",
+    wait: Annotated[bool, Parameter(negative="", help="Wait for the answer.")] = False,
+    timeout_seconds: Seconds = 60.0,
+    json: AsJson = False,
+) -> int:
+    """Send one message. When this ends, RabbitMQ has stored it.
+
+    Exit code 1: the answer is not "accepted".
+    """
+    settings, model = site_settings(), model_of(kind)
+    body, own_id, answer = read(file), message_id or new_message_id(), None
+    if model.content_type == JSON:
+        with naming(file):
+            body = only_file_of(body, ArchiveLimits(settings.file_bytes_max))
+    async with Publisher(broker_url(settings), app_id=APP_ID) as publisher:
+        try:
+            if wait:
+                with telling_of_silence(file.name, timeout_seconds):
+                    answer = await publisher.ask_body(
+                        kind, body, content_type=model.content_type, message_id=own_id, file_name=file.name,
+                        timeout_seconds=timeout_seconds,
+                    )  # fmt: skip
+            else:
+                await publisher.publish_body(
+                    kind, body, content_type=model.content_type, message_id=own_id, file_name=file.name
+                )
+        except (BrokerAway, CancelledError):
+            hint(f"It may have arrived. Repeat the command with --message-id {own_id}: then it takes effect only once.")
+            raise
+    if json:
+        print_json(
+            {"message_id": own_id, "kind": kind} | ({"answer": answer.model_dump(mode="json")} if answer else {})
+        )
+    elif answer is not None:
+        show_answer(own_id, answer)
+    else:
+        say(f"Sent as {own_id}. `pmp trace {own_id}` shows what happens to it.")
+    return GOOD if answer is None or answer.status == "accepted" else AT_FAULT

@@ -1,0 +1,1 @@
+"""Commands that start processes, such as `pmp run`."""

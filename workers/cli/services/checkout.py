@@ -1,0 +1,59 @@
+"""`pmp demo` and `pmp simulate`: other names for `make demo` and `make simulate`. Their code is only in a checkout."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Awaitable, Callable
+from importlib import import_module
+from pathlib import Path
+from typing import Annotated, cast
+
+from cyclopts import Parameter, validators
+
+from messages.errors import Misconfigured
+from workers.cli.app import AsJson
+
+ROOT = Path(__file__).resolve().parents[3]
+
+
+async def demo() -> int:
+    """Play one day of a small state, as `make demo` does. It needs a checkout."""
+    return await _command("tests.simulation.demo.__main__", "demo")()
+
+
+async def simulate(
+    *,
+    days: Annotated[int, Parameter(help="How many days.", validator=validators.Number(gte=1, lte=62))] = 31,
+    seed: Annotated[int, Parameter(help="Another number gives other people and events.")] = 20_251_028,
+    folder: Annotated[Path, Parameter(help="For the e-mails, the log and the database. It is emptied first.")] = Path(
+        ".local/simulation"
+    ),
+    postgres: Annotated[bool, Parameter(help="Use PostgreSQL instead of SQLite.", negative=())] = False,
+    drill: Annotated[bool, Parameter(help="Also lose the database and recover it.", negative=())] = False,
+    json: AsJson = False,
+) -> int:
+    """Play a month of a small state, as `make simulate` does. It needs a checkout.
+
+    Exit code 1: the result differs from a simple model of the rules.
+    """
+    play = _command("tests.simulation.__main__", "simulate")
+    return await play(days=days, seed=seed, folder=folder, postgres=postgres, drill=drill, json=json)
+
+
+def _command(module: str, name: str) -> Callable[..., Awaitable[int]]:
+    """Return the function behind a target of the Makefile.
+
+    Raises:
+        Misconfigured: this is an installed package, or a library is missing.
+    """
+    if not (ROOT / "tests" / "simulation").is_dir():
+        raise Misconfigured(
+            f"`pmp {name}` is not part of the installed package. Clone the repository, and run `make {name}` there. "
+            "`pmp up` starts a site here."
+        )
+    if str(ROOT) not in sys.path:
+        sys.path.insert(0, str(ROOT))
+    try:
+        return cast("Callable[..., Awaitable[int]]", getattr(import_module(module), name))
+    except ModuleNotFoundError as error:
+        raise Misconfigured(f"`pmp {name}` needs {error.name}. Run `make {name}` in {ROOT}: it installs it.") from None

@@ -1,0 +1,41 @@
+"""One request inside a launch. It knows nothing of the portal's usual cookies."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from messages.answer import Answer
+from messages.message import Message
+from messages.session import SessionChecked, SignedIn
+from workers.portal.cookies import BROWSER, SESSION
+from workers.portal.launch.keys import LaunchKeys
+from workers.portal.request_context import Parsed, Visit, result_of
+from workers.portal.sending import Sender
+
+
+@dataclass(kw_only=True)
+class LaunchVisit(Visit):
+    """Each message names the launch's session, so that the workers hold it to its one request."""
+
+    keys: LaunchKeys
+
+    async def check_session(self) -> None:
+        """Ask the workers who the user is.
+
+        Raises:
+            Refused: the session is over.
+        """
+        fields = {"session": self.session, "request_id": self.keys.request_id}
+        self.visitor = result_of(await Sender(self.site, self.secret).send(SessionChecked, fields), SignedIn)
+
+    async def send(self, model: type[Message], /, *, acting: str = "", **fields: Any) -> Answer:
+        """Send a message about the launch's request."""
+        return await super().send(model, acting=acting, session=self.session, request_id=self.keys.request_id, **fields)
+
+    async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
+        """Ask a question from the launch's session."""
+        return await super().read(model, returns, acting=acting, session=self.session, **fields)
+
+    def _cookie(self, name: str) -> str:
+        return self.keys.session.text if name in (SESSION, BROWSER) else ""

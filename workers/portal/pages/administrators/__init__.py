@@ -1,0 +1,1 @@
+"""Pages for the program's administrators and support staff."""

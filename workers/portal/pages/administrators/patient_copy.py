@@ -1,0 +1,84 @@
+"""Administrators make the patient's own copy, with the list of who looked (rule 104)."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Final
+
+from starlette.responses import Response
+
+from messages.answer import Answer
+from messages.history import HistoryCopyRequested, HistoryPersonChosen
+from messages.history_report import HistoryAnswer
+from workers.portal import documents
+from workers.portal.fields import Choice, File, Group
+from workers.portal.forms import Form
+from workers.portal.pages.clinicians.history_replies import show_answer
+from workers.portal.pages.clinicians.requests import asked_for, choosing, read_request
+from workers.portal.pages.clinicians.search import DETAILS, PATIENT, PERIOD, period_of, values_of
+from workers.portal.request_context import Visit, result_of
+from workers.portal.routing import page
+
+_TITLE: Final = "Make a patient's own copy"
+_DOCUMENTS: Final = {
+    "drivers_license": "Driver's license",
+    "state_id": "State ID card",
+    "passport": "Passport",
+    "other": "Another ID with a photo",
+}
+
+
+@page("/admin/copy", "administer", file_bytes_max=lambda _: documents.BYTES_MAX)
+async def make_copy(visit: Visit) -> Response:
+    """Answer the form with the copy. The ID never leaves this request: only its hash is sent."""
+    again = visit.request.query_params.get("again")
+    form = Form(
+        visit,
+        *PATIENT,
+        Group("Add details or change the period", *DETAILS, *PERIOD, is_folded=True),
+        Choice(
+            "kind", "Which ID did you check?", options=_DOCUMENTS, is_sent=False,
+            errors={"missing": "Choose the ID that you checked."},
+        ),
+        File(
+            "document", "Scan or photo of the ID", bytes_max=documents.BYTES_MAX,
+            hint="Only a fingerprint of the file is stored. Keep the file itself with the patient's request.",
+            errors={"missing": "Choose the scan or photo of the ID."},
+        ),
+        button="Make the copy",
+        initial=values_of(await read_request(visit, again)) if again else None,
+        errors={"too_old": "The search took too long. Send it again."},
+    )  # fmt: skip
+    period = period_of(visit, form)
+    if form.is_valid:
+        proof = {"kind": form.values["kind"], "sha256": sha256(form.values["document"].content).hexdigest()}
+        request_id = visit.new_id(repr((form.values, proof)))
+        if answer := await form.send(
+            HistoryCopyRequested, request_id=request_id, identity_document=proof, period=period
+        ):
+            return _show(visit, answer)
+    lead = "Check the patient's ID first. The copy has their prescriptions and who looked at them. Print it for the patient."
+    return visit.render("form.html", _TITLE, form=form, lead=lead)
+
+
+@page("/admin/copy/{id}", "administer")
+async def choose_patient(visit: Visit) -> Response:
+    """Ask which person is meant, or say why there is no copy."""
+    request = await read_request(visit, visit.path["id"])
+    if not request.is_copy:  # a choice would give a report that is not for patients
+        return visit.redirect(f"/requests/{request.request_id}")
+    form = choosing(visit, request)
+    if answer := await form.send(HistoryPersonChosen, request_id=request.request_id):
+        return _show(visit, answer)
+    if request.report_ids:
+        return visit.redirect(f"/requests/{request.request_id}")
+    return visit.render(
+        "patients/copy.html", "Which patient is it?" if request.persons else "No copy was made", request=request,
+        asked=asked_for(request), form=form, back=(_TITLE, "/admin/copy"),
+    )  # fmt: skip
+
+
+def _show(visit: Visit, answer: Answer) -> Response:
+    """Return the copy. Without one, stay on these pages: a search from the others gives a report that is not for patients."""
+    opened = result_of(answer, HistoryAnswer)
+    return show_answer(visit, answer) if opened.report else visit.redirect(f"/admin/copy/{opened.request_id}")

@@ -1,0 +1,30 @@
+"""The figures of the last quarters, for administrators (rule 128)."""
+
+from __future__ import annotations
+
+from starlette.exceptions import HTTPException
+from starlette.responses import Response
+
+from messages.lists.figures import ListedFigures
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+from workers.portal.trends import figure_text, trend_of
+
+
+@page("/admin/figures", "administer")
+async def figures(visit: Visit) -> Response:
+    """Show each measure as a chart and in a table, and when each quarter was computed."""
+    listed = await visit.read_one("figures", ListedFigures)
+    has_figures = any(quarter.all for quarter in listed.quarters)
+    trends = [trend_of(measure, listed.quarters) for measure in listed.measures] if has_figures else []
+    return visit.render("figures.html", "Figures", listed=listed, trends=trends, figure_text=figure_text)
+
+
+@page("/admin/figures/{quarter}", "administer")
+async def download(visit: Visit) -> Response:
+    """Return a quarter's figures as CSV."""
+    for quarter in (await visit.read_one("figures", ListedFigures)).quarters:
+        if quarter.quarter == visit.path["quarter"] and quarter.csv is not None:
+            disposition = f'attachment; filename="measures-{quarter.quarter}.csv"'
+            return Response(quarter.csv, media_type="text/csv", headers={"Content-Disposition": disposition})
+    raise HTTPException(404)

@@ -1,0 +1,117 @@
+"""The queue of the help desk, and the page on which staff work on a ticket."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starlette.responses import Response
+
+from messages.errors import Invalid
+from messages.list import ListedTicket
+from messages.ticket import (
+    TicketAnswered,
+    TicketAssigned,
+    TicketClosed,
+    TicketEscalated,
+    TicketRecategorised,
+    TicketReopened,
+    TicketResolved,
+)
+from workers.portal.fields import Choice, Text
+from workers.portal.forms import Form
+from workers.portal.pages.all_users.tickets import CATEGORIES, CATEGORY_HINTS
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+from workers.portal.steps import Step, Steps
+
+_QUEUES: Final = {"open": "Open", "urgent": "Critical and high", "resolved": "Resolved", "closed": "Closed"}
+_TARGETS: Final = {"vendor": "The system's vendor", "state_bureau": "The state's IT bureau"}
+_PUBLIC, _INTERNAL = "The requester will read this.", "Only staff can read this."
+_SAME: Final = {"same_category": "The ticket has this priority already."}
+_STEPS: Final = {
+    "answered": Step(
+        TicketAnswered,
+        "Answer",
+        (Text("answer", "Your answer", rows=5, hint=_PUBLIC),),
+        button="Send answer",
+        notice="Your answer is saved. The requester gets an e-mail within ten minutes.",
+    ),
+    "resolved": Step(
+        TicketResolved,
+        "Resolve",
+        (Text("resolution", "How was it solved?", rows=4, hint=_PUBLIC),),
+        button="Resolve ticket",
+        notice="The ticket is resolved. It opens again if the requester replies.",
+    ),
+    "escalated": Step(
+        TicketEscalated,
+        "Escalate",
+        (
+            Choice("target", "Who takes it over?", options=_TARGETS, hint="Contact them yourself. They get no e-mail."),
+            Text("reason", "Why is it escalated?", rows=3, hint=_INTERNAL),
+        ),
+        button="Escalate ticket",
+        notice="The escalation is recorded, and the requester will be told. Now contact those who take it over.",
+    ),
+    "recategorised": Step(
+        TicketRecategorised,
+        "Change the priority",
+        (
+            Choice("category", "New priority", options=CATEGORIES, hints=CATEGORY_HINTS, errors=_SAME),
+            Text("reason", "Why does it change?", rows=3, hint=_INTERNAL),
+        ),
+        button="Save priority",
+        notice="The priority is changed. Its deadlines begin now.",
+    ),
+    "assigned": Step(
+        TicketAssigned,
+        "Assign",
+        (Text("assignee", "Who works on it?", type="email", hint="Give their e-mail address, and tell them."),),
+        button="Assign ticket",
+        notice="The ticket is assigned.",
+    ),
+    "closed": Step(
+        TicketClosed,
+        "Close",
+        (Text("reason", "Closing remark", rows=3, hint=f"{_PUBLIC} They can no longer reply.", is_optional=True),),
+        button="Close ticket",
+        notice="The ticket is closed.",
+    ),
+    "reopened": Step(
+        TicketReopened,
+        "Reopen",
+        (Text("reason", "Why is it reopened?", rows=3, hint=_PUBLIC),),
+        button="Reopen ticket",
+        notice="The ticket is open again, with new deadlines.",
+    ),
+}
+
+
+@page("/admin/tickets", "support")
+async def queue(visit: Visit) -> Response:
+    """List the tickets of one state, or those that a search finds in any state."""
+    state = wanted if (wanted := visit.request.query_params.get("state", "")) in _QUEUES else "open"
+    search = Form(visit, Text("search", "Ticket number or requester's e-mail address"), button="Find", name="search")
+    filters = search.message_fields() if search.is_valid else {"state": state}
+    try:
+        tickets = await visit.read_list("open_tickets", acting="staff", **filters)
+    except Invalid:
+        search.fail("Enter one ticket number or one e-mail address.", "search")
+        tickets = await visit.read_list("open_tickets", acting="staff", state=state, after=None)
+    return visit.render(
+        "help_desk/queue.html", "Help desk", tickets=tickets, search=search, queues=_QUEUES,
+        state=None if search.is_valid else state,
+    )  # fmt: skip
+
+
+@page("/admin/tickets/{number}", "support")
+async def work_on_ticket(visit: Visit) -> Response:
+    """Show a ticket with all its steps, and offer those that can follow."""
+    ticket = await visit.read_one("open_tickets", ListedTicket, visit.path["number"], acting="staff")
+    steps = Steps(visit, _STEPS, ticket.next_acts)
+    if notice := await steps.send(ticket_id=ticket.ticket_id):
+        return visit.redirect(f"/admin/tickets/{ticket.number}", notice)
+    return visit.render(
+        "help_desk/work.html", f"Ticket {ticket.number}", ticket=ticket, steps=steps, targets=_TARGETS,
+        back=("Help desk", "/admin/tickets"),
+    )  # fmt: skip

@@ -1,0 +1,49 @@
+"""Administrators publish the terms of use."""
+
+from __future__ import annotations
+
+from starlette.responses import Response
+
+from messages.account import AccountTermsPublished
+from messages.lists.terms import ListedTerms
+from workers.portal.fields import Checkbox, Date, Text
+from workers.portal.forms import Form
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+from workers.portal.wording import day
+
+
+@page("/admin/terms", "administer")
+async def versions(visit: Visit) -> Response:
+    """List the published versions."""
+    return visit.render("terms_versions.html", "Terms of use", versions=await visit.read_list("terms"))
+
+
+@page("/admin/terms/new", "administer")
+async def publish(visit: Visit) -> Response:
+    """Publish a version. The form begins with the text that is in force."""
+    in_force = (await visit.read_list("terms", state="in_force")).items
+    form = Form(
+        visit,
+        Text(
+            "version",
+            "Name of the version",
+            hint="For example, 2027-01",
+            is_short=True,
+            errors={"version_exists": "A version of this name is already published. Choose another name."},
+        ),
+        Date("effective_on", "Day on which it takes effect", hint=""),
+        Text("text", "Text", hint="Plain text. Line breaks are kept.", rows=16),
+        Checkbox("is_checked", "I have checked the text. A published version cannot be changed.", is_sent=False),
+        button="Publish these terms",
+        initial={
+            "effective_on": visit.today,
+            "text": next((one.text for one in in_force if isinstance(one, ListedTerms)), None),
+        },
+    )
+    if await form.send(AccountTermsPublished):
+        return visit.redirect(
+            "/admin/terms", f"The terms are published. They take effect on {day(form.values['effective_on'])}."
+        )
+    lead = "Every user must accept the new terms at the first sign-in after they take effect."
+    return visit.render("form.html", "Publish new terms", form=form, lead=lead, back=("Terms of use", "/admin/terms"))

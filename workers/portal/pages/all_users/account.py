@@ -1,0 +1,118 @@
+"""A user's own account: profile, employment and e-mail address."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from starlette.responses import Response
+
+from messages.account import AccountEmailChangeConfirmed, AccountEmailChangeRequested, AccountProfileChanged
+from messages.lists.accounts import ListedAccount
+from workers.portal.fields import Choice, LinkSecret, Password, Text
+from workers.portal.forms import Form
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+from workers.portal.specialties import SPECIALTY
+
+_BACK = ("My account", "/account")
+
+
+@page("/account", "account")
+async def account(visit: Visit) -> Response:
+    """Show the profile, with the ways to change it."""
+    return visit.render("accounts/own.html", "My account", account=await visit.read_one("account", ListedAccount))
+
+
+@page("/account/details", "account")
+async def change_details(visit: Visit) -> Response:
+    """Report a new name, phone number, workplace, job or specialty."""
+    known = (await visit.read_one("account", ListedAccount)).model_dump()
+    is_prescriber = known["can_add_dea_number"] or known["specialty"]
+    form = Form(
+        visit,
+        Text("first_name", "First name", autocomplete="given-name"),
+        Text("last_name", "Last name", autocomplete="family-name"),
+        Text(
+            "phone",
+            "Phone number",
+            type="tel",
+            autocomplete="tel",
+            is_optional=not known["phone"],
+        ),
+        Text("facility", "Workplace", autocomplete="organization", is_optional=not known["facility"]),
+        Text("job", "Job title", autocomplete="organization-title", is_optional=not known["job"]),
+        *([replace(SPECIALTY, is_optional=not known["specialty"])] if is_prescriber else ()),
+        button="Save changes",
+        initial=known,
+    )
+    form.values = {name: value for name, value in form.values.items() if value != known[name]}
+    if form.is_valid and (not form.values or await form.send(AccountProfileChanged)):
+        return visit.redirect("/account", "Your details are saved. You need not tell the program office separately.")
+    lead = "The terms of use ask you to report a new name, workplace or job. The program office sees what you change."
+    return visit.render("form.html", "Change your details", form=form, lead=lead, back=_BACK)
+
+
+@page("/account/employment", "account")
+async def change_employment(visit: Visit) -> Response:
+    """Report a change that may end the user's eligibility."""
+    options = {
+        "employed": "I am employed",
+        "self_employed": "I am self-employed",
+        "on_leave": "I am on leave",
+        "ended": "My employment has ended",
+        "retired": "I have retired",
+        "given_up": "I no longer work in the role that my account has",
+    }
+    form = Form(visit, Choice("now", "What is true now?", options=options, is_sent=False), button="Report this change")
+    chosen = form.values.get("now")
+    if answer := await form.send(AccountProfileChanged, **{"role" if chosen == "given_up" else "employment": chosen}):
+        is_checked = (answer.result or {}).get("before_administrators")
+        then = "We will e-mail you if your access changes." if is_checked else "Your access stays as it is."
+        return visit.redirect("/account", f"The program office has your report. {then}")
+    lead = "If your work has ended, the program office decides whether your account stays open."
+    return visit.render("form.html", "Report a change in employment", form=form, lead=lead, back=_BACK)
+
+
+@page("/account/email", "account")
+async def change_address(visit: Visit) -> Response:
+    """Ask for the link that confirms a new address."""
+    form = Form(
+        visit,
+        Text(
+            "new_email",
+            "New e-mail address",
+            type="email",
+            autocomplete="email",
+            errors={
+                "address_in_use": "Another account or registration uses this address.",
+                "address_unchanged": "This is already your address.",
+            },
+        ),
+        Password("current_password", "Current password", errors={"wrong": "The password is wrong."}),
+        button="Send the link",
+    )
+    if await form.send(AccountEmailChangeRequested):
+        sent = f"We sent a link to {form.values['new_email']}. Your address changes when you open it."
+        return visit.redirect("/account", sent)
+    lead = f"Your address is {visit.user.address}. We send a link to the new one, to check that it is yours."
+    return visit.render("form.html", "Change your e-mail address", form=form, lead=lead, back=_BACK)
+
+
+@page("/confirm-address/{change_id}", "anyone")
+async def confirm_address(visit: Visit) -> Response:
+    """Use the link that was sent to a new address."""
+    too_old = "This link was already used or is too old. Ask for a new one under “My account”, or contact us."
+    form = Form(
+        visit,
+        LinkSecret("token"),
+        button="Confirm this address",
+        errors={"link_not_valid": too_old, "address_in_use": "Another account or registration now uses this address."},
+    )
+    if answer := await form.send(AccountEmailChangeConfirmed, change_id=visit.path["change_id"]):
+        if (answer.result or {}).get("needs_approval"):
+            then = "The program office must still approve the change. We will e-mail you at this address when it has."
+            return visit.redirect("/sign-in", f"Your new address is confirmed. {then}")
+        visit.forget_session()
+        return visit.redirect("/sign-in", "Your e-mail address is changed. Sign in with the new one.")
+    lead = "When the change is complete, you sign in with the new address, and our e-mails go there."
+    return visit.render("form.html", "Confirm your new e-mail address", form=form, lead=lead)

@@ -1,0 +1,127 @@
+"""Report misuse, also without a name, and follow each report to its outcome."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starlette.exceptions import HTTPException
+from starlette.responses import Response
+
+from messages.conduct import WHAT_NAMES, ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
+from messages.list import ConductCase
+from messages.results import NewConductCase
+from workers.portal.fields import Checkbox, Choice, Group, Text
+from workers.portal.forms import Form
+from workers.portal.request_context import Visit, result_of
+from workers.portal.routing import page
+from workers.portal.steps import Step, Steps
+
+_KIND_HINTS: Final = {
+    "unauthorised_use": "Someone used an account that is not theirs, or security was breached.",
+    "suspected_misuse": "Someone looked up or shared a patient's records without a proper reason.",
+    "policy_violation": "Someone broke another rule of the program.",
+}
+_OUTCOMES: Final = {"substantiated": "Substantiated", "unsubstantiated": "Unsubstantiated", "unfounded": "Unfounded"}
+_OUTCOME_HINTS: Final = {
+    "substantiated": "It happened.",
+    "unsubstantiated": "The evidence is not enough to tell.",
+    "unfounded": "It did not happen.",
+}
+_STEPS: Final = {
+    "noted": Step(
+        ConductNoted,
+        "Add a note",
+        (Text("note", "Your note", rows=4, hint="Only administrators can read it. It cannot be changed later."),),
+        button="Save note",
+        notice="Your note is saved.",
+    ),
+    "referred": Step(
+        ConductReferred,
+        "Refer to an agency",
+        (
+            Text("agency", "Name of the agency"),
+            Text(
+                "agency_email",
+                "E-mail address of the agency",
+                type="email",
+                hint="The e-mail names only the case's reference, and asks the agency to call the program for the details.",
+            ),
+            Text("reason", "Why is it referred?", rows=3, is_optional=True),
+        ),
+        button="Send referral",
+        notice="The agency gets an e-mail with the reference. The case stays here until you record its outcome.",
+    ),
+    "outcome_recorded": Step(
+        ConductOutcomeRecorded,
+        "Record the outcome",
+        (
+            Choice("outcome", "What did you find?", options=_OUTCOMES, hints=_OUTCOME_HINTS),
+            Text("text", "Explanation", rows=3, is_optional=True),
+            Checkbox("is_final", "I understand that the outcome cannot be changed", is_sent=False),
+        ),
+        button="Close case",
+        notice="The case is closed. The outcome does not change anyone's access.",
+    ),
+}
+
+
+@page("/misuse", "anyone")
+async def report_misuse(visit: Visit) -> Response:
+    """Take a report. It names its reporter only if they fill that in, even while they are signed in."""
+    form = Form(
+        visit,
+        Choice("what", "What do you want to report?", options=WHAT_NAMES, hints=_KIND_HINTS),
+        Text("text", "What happened?", rows=6, hint="Say who, what and when. Do not include a password."),
+        Text(
+            "account_email", "E-mail address of the person involved", type="email", is_optional=True,
+            hint="If that is an administrator, giving the address keeps your report from them.",
+        ),
+        Group(
+            "If we may contact you",
+            Text("reporter_name", "Your name", autocomplete="name", is_optional=True),
+            Text("reporter_email", "Your e-mail address", type="email", autocomplete="email", is_optional=True),
+        ),
+        button="Send report",
+    )  # fmt: skip
+    if answer := await form.send(ConductReported, case_id=visit.new_id()):
+        return visit.redirect("/misuse/sent", f"Your reference is {result_of(answer, NewConductCase).reference}.")
+    lead = "Your report goes to the program's administrators at once. You need not give your name."
+    return visit.render("form.html", "Report misuse", form=form, lead=lead)
+
+
+@page("/misuse/sent", "anyone")
+async def report_sent(visit: Visit) -> Response:
+    """Say what happens to a report."""
+    paragraphs = [
+        "An administrator will look into your report, and may contact you if you gave your address.",
+        "You get no e-mail about it. Write down the reference in case you want to add something.",
+        "If someone else may know your password, change it now.",
+    ]
+    return visit.render("message.html", "What happens to your report", paragraphs=paragraphs)
+
+
+@page("/admin/conduct", "administer")
+async def reports(visit: Visit) -> Response:
+    """List the cases without an outcome, or the closed ones."""
+    is_closed = visit.request.query_params.get("state") == "closed"
+    cases = await visit.read_list("conduct_cases", state="closed" if is_closed else None)
+    return visit.render("help_desk/cases.html", "Reports of misuse", cases=cases, is_closed=is_closed, kinds=WHAT_NAMES)
+
+
+@page("/admin/conduct/{reference}", "administer")
+async def work_on_case(visit: Visit) -> Response:
+    """Show a case with all its steps, and offer those that can follow."""
+    try:
+        case = await visit.read_one("conduct_cases", ConductCase, visit.path["reference"])
+    except HTTPException:
+        visit.status = 404
+        paragraphs = ["No report has this reference, or it is about you. Then another administrator must handle it."]
+        back = ("Reports of misuse", "/admin/conduct")
+        return visit.render("message.html", "You cannot open this report", paragraphs=paragraphs, back=back)
+    steps = Steps(visit, _STEPS, case.next_acts)
+    if notice := await steps.send(case_id=case.case_id):
+        return visit.redirect(f"/admin/conduct/{case.reference}", notice)
+    return visit.render(
+        "help_desk/case.html", f"Report {case.reference}", case=case, steps=steps, kinds=WHAT_NAMES,
+        back=("Reports of misuse", "/admin/conduct"),
+    )  # fmt: skip

@@ -1,0 +1,80 @@
+"""Reset a forgotten password, and change a known one."""
+
+from __future__ import annotations
+
+from starlette.responses import Response
+
+from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
+from messages.lists.programme import ListedProgramme
+from workers.portal.fields import Field, LinkSecret, Password, Text
+from workers.portal.forms import Form
+from workers.portal.pages.all_users.sign_in import ADDRESS, explain_lock, link_is_over
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+
+CURRENT_PASSWORD = Password(
+    "current_password", "Current password", errors={"wrong": "This is not your current password."}
+)
+_USERNAME = Text(
+    "username",
+    "E-mail address",
+    hint="Only so that your password manager knows the account.",
+    type="email",
+    autocomplete="username",
+    is_optional=True,
+    is_sent=False,
+)
+"""A link does not tell the portal whose it is."""
+
+
+@page("/forgot-password", "anyone")
+async def forgot_password(visit: Visit) -> Response:
+    """E-mail a link for a new password. The page is the same for known and unknown addresses."""
+    form = Form(visit, ADDRESS, button="Send the link")
+    if await form.send(AccountPasswordResetRequested):
+        return visit.render("sessions/reset_sent.html", "Check your e-mail", address=form.values["address"])
+    lead = "Enter the address of your account or registration. We will e-mail you a link to set a new password."
+    return visit.render("form.html", "Reset your password", form=form, lead=lead, back=("Sign in", "/sign-in"))
+
+
+@page("/reset/{id}", "anyone")
+async def reset_password(visit: Visit) -> Response:
+    """Set a new password with the link from the e-mail."""
+    form = await _password_form(visit, LinkSecret("token"), _USERNAME, button="Set the password")
+    if await form.send(AccountPasswordReset, reset_id=visit.path["id"]):
+        return _sign_in_again(visit)
+    if form.refusal is not None and form.refusal.code == "link_not_valid":
+        return link_is_over(visit, "/forgot-password")
+    return visit.render("form.html", "Set a new password", form=form)
+
+
+@page("/account/password", "account")
+async def change_password(visit: Visit) -> Response:
+    """Set a new password with the current one."""
+    form = await _password_form(visit, CURRENT_PASSWORD, button="Change the password")
+    if await form.send(AccountPasswordSet):
+        return _sign_in_again(visit)
+    explain_lock(visit, form)
+    lead = "This signs you out in every browser."
+    return visit.render("form.html", "Change your password", form=form, lead=lead, back=("My account", "/account"))
+
+
+async def _password_form(visit: Visit, *first: Field, button: str) -> Form:
+    *needs, last = (await visit.read_one("programme", ListedProgramme)).password.needs
+    errors = {"password_unchanged": "This is your current password. Choose another one."}
+    hint = f"It needs {', '.join(needs)} and {last}."
+    form = Form(
+        visit,
+        *first,
+        Password("password", "New password", hint=hint, autocomplete="new-password", errors=errors),
+        Password("again", "Confirm new password", autocomplete="new-password", is_sent=False),
+        button=button,
+    )
+    if form.is_valid and form.values["again"] != form.values["password"]:
+        form.fail("The two new passwords differ. Enter them again.", "again")
+    return form
+
+
+def _sign_in_again(visit: Visit) -> Response:
+    visit.forget_session()
+    return visit.redirect("/sign-in", "Your password is changed. Sign in with the new one.")

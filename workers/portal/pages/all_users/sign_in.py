@@ -1,0 +1,167 @@
+"""Sign in with a password and a code, or with a one-time link. Sign out."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from starlette.responses import Response
+
+from messages.account import AccountLoginAttempted
+from messages.answer import Answer
+from messages.results import RefusedLogin
+from messages.session import (
+    LoginResult,
+    SessionCodeEntered,
+    SessionEnded,
+    SessionLinkOpened,
+    SessionLinkRequested,
+    SignedIn,
+)
+from workers.portal.fields import LinkSecret, Password, Text
+from workers.portal.forms import Form
+from workers.portal.request_context import Visit, result_of
+from workers.portal.routing import page
+
+ADDRESS = Text(
+    "address",
+    "E-mail address",
+    type="email",
+    autocomplete="username",
+    errors={"too_many_requests": "This address has asked too often. Use the newest e-mail, or try again in an hour."},
+)
+_FEW_CODES = 3
+
+
+@page("/sign-in", "anyone", takes_stale_forms=True)
+async def sign_in(visit: Visit) -> Response:
+    """Begin a session, and go on to the page that the user wanted."""
+    form = Form(
+        visit,
+        ADDRESS,
+        Password("password", "Password"),
+        button="Sign in",
+        errors={
+            "wrong": "The e-mail address or the password is wrong.",
+            "expired": "Your password has expired. Choose “Reset your password” below.",
+            "not_active": "Your account is suspended or closed. Our e-mail says why, and what you can do.",
+        },
+    )
+    if _is_signed_in_already(visit, form):
+        return visit.redirect(visit.next_page)
+    if answer := await form.send(AccountLoginAttempted, session=visit.new_session):
+        visit.begin_session()
+        return _welcome(visit, answer)
+    if form.refusal is not None and form.refusal.code == "code_required":
+        visit.begin_session()
+        return visit.redirect(visit.with_next("/sign-in/code"))
+    explain_lock(visit, form)
+    return visit.render("sessions/sign_in.html", "Sign in", form=form, enter=_enter(visit))
+
+
+def _is_signed_in_already(visit: Visit, form: Form) -> bool:
+    user = visit.visitor
+    if user is None or user.holder == "link":
+        return False
+    if not form.is_posted:
+        return user.holder == "account"
+    return not visit.is_form_current and (form.values["address"] or user.address).casefold() == user.address.casefold()
+
+
+def _enter(visit: Visit) -> str:
+    """Return where to ask for a one-time link. Only pages that such a link opens may follow it."""
+    return visit.with_next("/enter") if visit.next_page.startswith(("/tickets", "/reports")) else "/enter"
+
+
+@page("/sign-in/code", "anyone", takes_stale_forms=True)
+async def enter_code(visit: Visit) -> Response:
+    """Ask for the second factor."""
+    if visit.visitor is not None:
+        return visit.redirect(visit.next_page)
+    errors = {
+        "missing": "Enter the code.",
+        "code_wrong": "This code is wrong, or it was used before. Wait for the next one, and try again.",
+        "code_unusable": "We cannot accept codes from your app right now. Enter a recovery code.",
+    }
+    hint = "Open your authenticator app, and enter the 6 digits that it shows."
+    code = Text("code", "Code", hint=hint, autocomplete="one-time-code", is_numeric=True, errors=errors)
+    if is_recovery := "recovery" in visit.request.query_params:  # A phone's number pad lacks its letters.
+        code = replace(code, label="Recovery code", hint="Enter one of the codes that you saved.", is_numeric=False)
+    form = Form(visit, code, button="Sign in")
+    if answer := await form.send(SessionCodeEntered, session=visit.session):
+        return _welcome(visit, answer)
+    if not visit.secret.is_session or (form.refusal is not None and form.refusal.code == "session_over"):
+        visit.forget_session()
+        return visit.redirect(visit.with_next("/sign-in"), "Your sign-in has ended. Start again.")
+    explain_lock(visit, form)
+    return visit.render("sessions/code.html", "Enter your code", form=form, is_recovery=is_recovery)
+
+
+def _welcome(visit: Visit, answer: Answer) -> Response:
+    user, reminders = result_of(answer, LoginResult).user, []
+    assert user is not None
+    if user.remind:
+        when = "tomorrow" if user.days_left == 1 else f"in {user.days_left} days"
+        reminders.append(f"Your password expires {when}. Change it under “My account”.")
+    if user.recovery_codes_left is not None and user.recovery_codes_left <= _FEW_CODES:
+        reminders.append(f"Recovery codes left: {user.recovery_codes_left}. Get new ones under “My account”.")
+    return visit.redirect(visit.next_page, " ".join(reminders))
+
+
+def explain_lock(visit: Visit, form: Form) -> None:
+    """Say how long to wait, if the form was refused because the address is locked."""
+    if form.refusal is None or form.refusal.code != "locked":
+        return
+    until = result_of(form.refusal, RefusedLogin).locked_until
+    assert until is not None
+    minutes = max(1, -int((visit.site.clock() - until).total_seconds() // 60))
+    wait = "1 minute" if minutes == 1 else f"{minutes} minutes" if minutes <= 120 else f"{-(-minutes // 60)} hours"
+    form.errors.clear()
+    form.fail(f"There were too many wrong tries. Wait {wait}, or reset your password.")
+
+
+@page("/sign-out", "anyone", takes_stale_forms=True)
+async def sign_out(visit: Visit) -> Response:
+    """End the session."""
+    form = Form(visit, button="Sign out")
+    if await form.send(SessionEnded, session=visit.session):
+        visit.forget_session()
+        return visit.redirect("/sign-in", "You are signed out.")
+    return visit.render("form.html", "Sign out", form=form)
+
+
+@page("/enter", "anyone")
+async def ask_for_link(visit: Visit) -> Response:
+    """E-mail a one-time link to someone who cannot sign in."""
+    form = Form(visit, ADDRESS, button="Send the link")
+    if await form.send(SessionLinkRequested):
+        paragraphs = [
+            f"If {form.values['address']} has a ticket or reports for a pharmacy or practice, we have sent a link to it.",
+            "The link works once, and only for a short time. If no e-mail comes, look in your spam folder.",
+        ]
+        return visit.remember_next_page(visit.render("message.html", "Check your e-mail", paragraphs=paragraphs))
+    lead = "The link opens your tickets. If you have no account, it also lets you report for your pharmacy or practice."
+    return visit.render("form.html", "Get a one-time link", form=form, lead=lead, back=("Sign in", "/sign-in"))
+
+
+@page("/enter/{id}", "anyone", takes_stale_forms=True)
+async def open_link(visit: Visit) -> Response:
+    """Use up a one-time link. That takes a click, because mail scanners open links, too."""
+    form = Form(visit, LinkSecret("token"), button="Continue")
+    if answer := await form.send(SessionLinkOpened, link_id=visit.path["id"], session=visit.new_session):
+        visit.begin_session()
+        advice = "To work as an administrator, sign out and create an account with the role Admin."
+        return visit.redirect(visit.remembered_page, advice if result_of(answer, SignedIn).needs_admin_account else "")
+    if form.refusal is not None and form.refusal.code == "link_not_valid":
+        if visit.visitor is not None and not visit.is_form_current:  # another tab has used it
+            return visit.redirect("/")
+        return link_is_over(visit, "/enter")
+    return visit.render("form.html", "Continue without a password", form=form, lead="Your link works once.")
+
+
+def link_is_over(visit: Visit, asks_again: str) -> Response:
+    """Return the page for a link that was used, was replaced or is too old."""
+    visit.forms, visit.status = [], 410
+    paragraphs = ["It was used, it is too old, or we have sent a newer one."]
+    return visit.render(
+        "message.html", "This link no longer works", paragraphs=paragraphs, link=("Get a new link", asks_again)
+    )

@@ -1,0 +1,48 @@
+"""Read the terms of use, and accept new ones."""
+
+from __future__ import annotations
+
+from starlette.responses import Response
+
+from messages.account import AccountTermsAccepted
+from messages.lists.accounts import ListedAccount
+from messages.lists.terms import ListedTerms
+from workers.portal.fields import Checkbox
+from workers.portal.forms import Form
+from workers.portal.navigation import home_of
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+from workers.portal.sending import Refused
+
+
+@page("/terms", "anyone")
+@page("/terms/{version:path}", "anyone")
+async def terms_of_use(visit: Visit) -> Response:
+    """Show a version, by default the one in force. A user who has not accepted that one gets the form."""
+    version = visit.path.get("version")
+    in_force = [one for one in (await visit.read_list("terms", state="in_force")).items if isinstance(one, ListedTerms)]
+    if in_force and version in (None, in_force[0].version):  # `only` cannot name every version
+        terms = in_force[0]
+    elif version:
+        terms = await visit.read_one("terms", ListedTerms, version)
+    else:
+        return visit.render("message.html", "Terms of use", paragraphs=["The program has published no terms yet."])
+    form = Form(visit, Checkbox("agrees", "I have read these terms and accept them", is_sent=False), button="Accept")
+    must_accept = visit.visitor is not None and visit.visitor.terms_to_accept == terms.version
+    if must_accept and await form.send(AccountTermsAccepted, version=terms.version, accepted_at=visit.sent_at):
+        # A link that the user followed comes first.
+        if visit.next_page in ("/", "/account", home_of(visit.visitor)) and await _lacks_phone(visit):
+            return visit.redirect("/account/details", "You accepted the terms of use. Please add your phone number.")
+        return visit.redirect(visit.next_page, "You accepted the terms of use.")
+    if form.is_posted and not must_accept:  # the second click of a double click, or a session that has ended
+        return visit.redirect(visit.next_page)
+    title = "Accept the terms of use" if must_accept else "Terms of use"
+    return visit.render("sessions/terms.html", title, terms=terms, form=form, must_accept=must_accept)
+
+
+async def _lacks_phone(visit: Visit) -> bool:
+    """Return whether the account came from an earlier system without a phone number."""
+    try:
+        return not (await visit.read_one("account", ListedAccount)).phone
+    except Refused:  # The user has something more urgent to do first, such as changing the password.
+        return False

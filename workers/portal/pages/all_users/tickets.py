@@ -1,0 +1,84 @@
+"""Report a problem, also without an account, and follow one's own tickets."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starlette.responses import Response
+
+from messages.list import ListedTicket
+from messages.results import NewTicket
+from messages.ticket import TicketOpened, TicketReplyReceived
+from workers.portal.fields import Choice, Group, Text
+from workers.portal.forms import Form
+from workers.portal.request_context import Visit, result_of
+from workers.portal.routing import page
+
+CATEGORIES: Final = {"critical": "Critical", "high": "High", "medium": "Medium", "low": "Low"}
+CATEGORY_HINTS: Final = {
+    "critical": "The whole system cannot be used, or data is lost or damaged.",
+    "high": "A major function does not work, such as signing in or searching.",
+    "medium": "A less important function does not work.",
+    "low": "A question or a suggestion.",
+}
+_NO_PATIENTS: Final = "Do not include a password or a patient's name."
+
+
+@page("/help", "anyone")
+async def open_ticket(visit: Visit) -> Response:
+    """Open a ticket. A user who can read tickets here is its requester."""
+    user = visit.visitor if visit.visitor is not None and "tickets" in visit.visitor.rights else None
+    address = Text(
+        "requester_email", "E-mail address", type="email", autocomplete="email", hint="We write to you here."
+    )
+    form = Form(
+        visit,
+        Text("subject", "Subject"),
+        Text("description", "What happened?", rows=6, hint=f"Say what you did and what you saw. {_NO_PATIENTS}"),
+        Choice("category", "How serious is it?", options=CATEGORIES, hints=CATEGORY_HINTS),
+        Group(
+            "How we reach you",
+            Text("requester_name", "Your name", autocomplete="name"),
+            *([] if user else [address]),
+            Text("requester_phone", "Phone number", type="tel", autocomplete="tel", is_optional=True, is_short=True),
+        ),
+        button="Send to the help desk",
+        initial={"requester_name": user and user.name},
+    )
+    known = {"requester_email": user.address} if user else {}
+    if answer := await form.send(TicketOpened, ticket_id=visit.new_id(), **known):
+        number = result_of(answer, NewTicket).number
+        if user:
+            return visit.redirect(f"/tickets/{number}", "We have your ticket. We will e-mail you when we answer.")
+        return visit.redirect("/help/sent", f"Your ticket number is {number}.")
+    return visit.render("help_desk/help.html", "Get help", form=form)
+
+
+@page("/help/sent", "anyone")
+async def ticket_sent(visit: Visit) -> Response:
+    """Say how someone who is not signed in gets the answer."""
+    return visit.render("help_desk/sent.html", "What happens to your ticket")
+
+
+@page("/tickets", "tickets")
+async def own_tickets(visit: Visit) -> Response:
+    """List the user's tickets."""
+    return visit.render("help_desk/tickets.html", "My tickets", tickets=await visit.read_list("tickets"))
+
+
+@page("/tickets/{number}", "tickets")
+async def own_ticket(visit: Visit) -> Response:
+    """Show a ticket with its answers, and take a reply."""
+    ticket = await visit.read_one("tickets", ListedTicket, visit.path["number"])
+    too_late = "This ticket takes no more replies. Open a new one if you still need help."
+    form = Form(
+        visit,
+        Text("reply", "Your reply", rows=5, hint=_NO_PATIENTS),
+        button="Send reply",
+        errors={"ticket_closed": too_late, "reopening_over": too_late},
+    )
+    if await form.send(TicketReplyReceived, ticket_id=ticket.ticket_id):
+        return visit.redirect(f"/tickets/{ticket.number}", "We have your reply. We will e-mail you when we answer.")
+    return visit.render(
+        "help_desk/ticket.html", f"Ticket {ticket.number}", ticket=ticket, form=form, back=("My tickets", "/tickets")
+    )

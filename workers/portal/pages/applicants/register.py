@@ -1,0 +1,180 @@
+"""Create an account: choose a role, fill in the form, review it with password and terms, and confirm the address."""
+
+from __future__ import annotations
+
+from typing import Final
+from urllib.parse import quote, urlencode
+
+from starlette.responses import Response
+
+from messages.lists.programme import ListedProgramme, OfferedRole
+from messages.lists.terms import ListedTerms
+from messages.registration import (
+    Applicant,
+    RegistrationEmailVerified,
+    RegistrationFormChecked,
+    RegistrationSubmitted,
+    RegistrationVerificationRequested,
+)
+from workers.portal import wording
+from workers.portal.fields import Checkbox, Choice, Hidden, LinkSecret, Password, Text
+from workers.portal.forms import Form
+from workers.portal.pages.applicants.registration_parts import SUPERVISORS, answers, programme_of, questions, role_named
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+from workers.portal.sending import Refused
+
+_EMAIL: Final = Text(
+    "email",
+    "E-mail address",
+    hint="You will sign in with it. We send a link to confirm it.",
+    type="email",
+    autocomplete="email",
+)
+_NO_TERMS: Final = "none"
+"""The version to which an applicant agrees while the site has published no terms."""
+_STAND_INS: Final = {"email": "nobody@example.org", "applicant.first_name": "Unknown", "applicant.last_name": "Unknown"}
+NEW_LINK_ERRORS: Final = {
+    "too_soon": "We sent a link a moment ago. Check your spam folder, or try again in a few minutes."
+}
+
+
+@page("/register", "anyone")
+async def choose_role(visit: Visit) -> Response:
+    """Ask for the role, which decides the questions."""
+    roles = sorted((await programme_of(visit)).roles, key=lambda role: (role.group, role.name))
+    options = {one.name: f"{one.group}: {one.name}" if "agency_list" in one.steps else one.name for one in roles}
+    form = Form(visit, Choice("role", "Your role", options=options, errors={"missing": "Choose your role."}))
+    if form.is_valid:
+        return visit.redirect("/register/form?" + urlencode({"role": form.values["role"]}))
+    return visit.render("registration/role.html", "Create an account", form=form)
+
+
+@page("/register/form", "anyone")
+async def fill_in(visit: Visit) -> Response:
+    """Ask the role's questions. The review carries the answers along in the page, so nothing is stored before the end."""
+    programme = await programme_of(visit)
+    role = role_named(programme, visit.request.query_params.get("role", ""))
+    step = visit.posted.get("_form")
+    supervisors = [SUPERVISORS] if "supervisor" in role.steps else []
+    details = Form(visit, _EMAIL, *questions(role), *supervisors, name=step or "details")
+    details.name = "details"  # Each step posts the answers.
+    is_checked = step == "details" and await details.check(
+        RegistrationFormChecked, _STAND_INS, role=role.name, hides_accounts=True
+    )
+    if (is_checked or (step == "review" and details.is_valid)) and (
+        shown := await _review(visit, programme, role, details)
+    ):
+        return shown
+    lead = f"You are registering as {role.name}."
+    return visit.render(
+        "registration/details.html",
+        "Your details",
+        form=details,
+        role=role,
+        lead=lead,
+        back=("Choose another role", "/register"),
+    )
+
+
+async def _review(visit: Visit, programme: ListedProgramme, role: OfferedRole, details: Form) -> Response | None:
+    """Show the answers, and submit them with the password. Return None if an answer must be corrected."""
+    terms = await visit.read_one("terms", ListedTerms, programme.terms_version) if programme.terms_version else None
+    consent = (
+        "I have read the terms of use and agree to them" if terms else "I will use this service only as the law allows"
+    )
+    *needs, last = programme.password.needs
+    form = Form(
+        visit,
+        Password("password", "Password", hint=f"It needs {', '.join(needs)} and {last}.", autocomplete="new-password"),
+        Password("again", "Password again", autocomplete="new-password", is_sent=False),
+        Hidden("terms", is_sent=False),
+        Checkbox("agreed", consent, is_sent=False, errors={"missing": "Check the box to agree."}),
+        name="review",
+        button="Submit registration",
+        initial={"terms": programme.terms_version or _NO_TERMS},
+        errors={
+            "terms_not_published": "The terms of use have just changed. Choose “Change your answers” and continue."
+        },
+    )
+    if form.is_valid and form.values["password"] != form.values["again"]:
+        form.fail("The two passwords are not the same.", "again")
+    given = details.message_fields()
+    agreement = {"terms_version": form.values.get("terms"), "agreed_at": visit.sent_at}
+    if await form.send(
+        RegistrationSubmitted,
+        registration_id=visit.new_id(),
+        role=role.name,
+        consent=agreement,
+        hides_accounts=True,
+        **given,
+    ):
+        return visit.redirect("/register/sent")
+    if form.refusal and (form.refusal.field or "").partition(".")[0] in given:
+        form.errors.clear()
+        details.show_refusal(form.refusal)
+        return None
+    shown = [
+        ("Role", role.name),
+        ("E-mail address", given["email"]),
+        *answers(Applicant.model_construct(**given["applicant"])),
+    ]
+    return visit.render(
+        "registration/review.html",
+        "Check your answers",
+        form=form,
+        terms=terms,
+        answers=[*shown, *(("Supervisor", one) for one in given.get("supervisors", ()))],
+        carried=dict(visit.posted.without_secrets("_token", "_form", "_id", "terms", "agreed")),
+    )
+
+
+@page("/register/sent", "anyone")
+async def sent(visit: Visit) -> Response:
+    """Say what happens after the submission."""
+    paragraphs = [
+        "We sent you an e-mail. Open its link to confirm your address. If you have registered before, it says how to sign in.",
+        "No e-mail after a few minutes? Check your spam folder. You can also sign in to get a new link.",
+    ]
+    return visit.render("message.html", "Check your e-mail", paragraphs=paragraphs, link=("Sign in", "/sign-in"))
+
+
+@page("/verify/{reference}", "anyone")
+async def verify(visit: Visit) -> Response:
+    """Confirm the address with the secret of the link, or send a new link."""
+    reference = visit.path["reference"]
+    stale = {
+        "link_expired": "This link has expired. Ask for a new one below.",
+        "link_unknown": "This link does not work. Use the one in our latest e-mail, or ask for a new one below.",
+    }
+    form = Form(visit, LinkSecret("token", errors=stale), button="Confirm my address")
+    again = Form(visit, name="again", errors=NEW_LINK_ERRORS)
+    status_page = f"/registrations/{quote(reference, safe='')}"
+    if await form.send(RegistrationEmailVerified, registration_id=reference, must_exist=True):
+        next_step = "" if visit.visitor else " Sign in to see what comes next."
+        return visit.redirect(status_page, f"Your address is confirmed.{next_step}")
+    if again.is_posted and not await _is_registered(visit, reference):
+        again.fail("We do not know this link. Copy the whole link from the e-mail.")
+    if await again.send(RegistrationVerificationRequested, registration_id=reference):
+        return visit.redirect("/register/sent")
+    if (refusal := form.refusal or again.refusal) and refusal.code in ("already_verified", "not_pending"):
+        return visit.redirect(status_page, wording.refusal(refusal))
+    return visit.render("registration/verify.html", "Confirm your e-mail address", form=form)
+
+
+async def _is_registered(visit: Visit, reference: str) -> bool:
+    """Try a wrong secret, which changes nothing. A request for a made-up id would wait, and then alarm the operators."""
+    try:
+        await visit.send(RegistrationEmailVerified, registration_id=reference, token="none", must_exist=True)  # noqa: S106
+    except Refused as refused:
+        return (refused.answer.code, refused.answer.field) != ("link_unknown", "registration_id")
+    return True
+
+
+@page("/identity-form", "anyone")
+async def identity_form(visit: Visit) -> Response:
+    """Lead to the site's blank form. Without one, show a sample to print."""
+    office = (await programme_of(visit)).office
+    if office is not None and office.identity_form_url:
+        return visit.redirect(office.identity_form_url)
+    return visit.render("registration/identity_form.html", "Identity verification form")

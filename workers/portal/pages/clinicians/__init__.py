@@ -1,0 +1,1 @@
+"""Pages for prescribers, pharmacists and their delegates."""

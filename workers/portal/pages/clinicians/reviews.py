@@ -1,0 +1,106 @@
+"""Reviews that are due, clinical alerts, and the alerts that users post about patients."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from starlette.exceptions import HTTPException
+from starlette.responses import Response
+
+from messages.list import PostedAlert
+from messages.lists.accounts import ListedAccount
+from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
+from workers.patient_report.wording import readable
+from workers.portal.fields import Choice, Text
+from workers.portal.forms import Form
+from workers.portal.pages.clinicians.delegates import no_supervisor, supervisors_of
+from workers.portal.pages.clinicians.history_replies import way_back
+from workers.portal.pages.clinicians.requests import asked_for, read_request
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+
+_CONCERNS: Final = {"misuse": "Misuse", "diversion": "Diversion"}
+_RULES: Final = {
+    "prescribers_and_dispensers": "Several prescribers and pharmacies",
+    "opioid_with_benzodiazepine": "Opioid with benzodiazepine",
+    "daily_mme": "Daily MME at or above the threshold",
+}
+
+
+@page("/reviews", "reviews")
+async def reviews(visit: Visit) -> Response:
+    """List the reviews that are due. Each button posts the search for its patient."""
+    return await _patients(visit, "reviews_due", "reviews/due.html", "Reviews due", state="open")
+
+
+@page("/alerts", "reviews")
+async def alerts(visit: Visit) -> Response:
+    """List the clinical alerts about the user's patients."""
+    return await _patients(visit, "alerts", "reviews/alerts.html", "Alerts")
+
+
+async def _patients(visit: Visit, name: str, template: str, title: str, **filters: Any) -> Response:
+    """Show a list of the user's patients, or of those of the supervisor whom ``for`` in the address names."""
+    supervisors = await supervisors_of(visit)
+    if "delegate" in visit.user.rights and not supervisors:
+        return no_supervisor(visit)
+    wanted = visit.request.query_params.get("for")
+    supervisor = wanted if wanted in supervisors else next(iter(supervisors), None)
+    found = await visit.read_list(name, on_behalf_of=supervisor, **filters)
+    return visit.render(
+        template, title, page=found, supervisors=supervisors, supervisor=supervisor, rules=_RULES, readable=readable
+    )
+
+
+@page("/requests/{id}/alert", "search")
+async def post_alert(visit: Visit) -> Response:
+    """Post an alert about the patient of a report."""
+    request = await read_request(visit, visit.path["id"])
+    if not request.patient_ids:
+        raise HTTPException(404)
+    hints = {"misuse": "The patient uses a drug other than as prescribed.", "diversion": "A drug goes to other people."}
+    form = Form(
+        visit,
+        Choice("concern", "Concern", options=_CONCERNS, hints=hints),
+        Text("text", "What did you observe?", rows=6),
+        button="Post the alert",
+        errors={"told_apart": "The records of this patient have changed. Search again, and post from the new report."},
+    )
+    if await form.send(PatientAlertPosted, alert_id=visit.new_id(), patient={"patient_id": request.patient_ids[0]}):
+        return visit.redirect("/alerts/posted", "Your alert is posted. The program's administrators will see it.")
+    return visit.render(
+        "reviews/post.html", "Post an alert", form=form, asked=asked_for(request),
+        back=await way_back(visit, request.request_id),
+    )  # fmt: skip
+
+
+@page("/alerts/posted", "search", "administer")
+async def posted_alerts(visit: Visit) -> Response:
+    """List the alerts that the user has posted. An administrator gets those of everybody."""
+    is_staff = "administer" in visit.user.rights
+    found = await visit.read_list("posted_alerts" if is_staff else "own_alerts", acting=_acting(visit, "reader"))
+    return visit.render(
+        "reviews/posted.html", "Alerts of users" if is_staff else "Alerts I posted", page=found, concerns=_CONCERNS,
+        readable=readable,
+    )  # fmt: skip
+
+
+@page("/alerts/posted/{id}", "search", "administer")
+async def withdraw_alert(visit: Visit) -> Response:
+    """Withdraw an alert, after asking."""
+    form = Form(visit, button="Withdraw the alert", is_dangerous=True)
+    if await form.send(PatientAlertWithdrawn, alert_id=visit.path["id"], acting=_acting(visit, "author")):
+        return visit.redirect("/alerts/posted", "The alert is withdrawn. Administrators see it as withdrawn.")
+    name = "posted_alerts" if "administer" in visit.user.rights else "own_alerts"
+    alert = await visit.read_one(name, PostedAlert, visit.path["id"], acting=_acting(visit, "reader"))
+    is_staff = "administer" in visit.user.rights
+    author = await visit.read_one("accounts", ListedAccount, alert.author, acting="administrator") if is_staff else None
+    return visit.render(
+        "reviews/withdraw.html", "Alert about a patient" if is_staff else "Withdraw this alert?", author=author,
+        form=form, alert=alert, concerns=_CONCERNS, readable=readable,
+        back=("Back to the alerts", "/alerts/posted"),
+    )  # fmt: skip
+
+
+def _acting(visit: Visit, otherwise: str) -> str:
+    return "administrator" if "administer" in visit.user.rights else otherwise

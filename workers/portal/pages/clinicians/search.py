@@ -1,0 +1,172 @@
+"""Ask for a patient's history with one form, and for the fills under one's own numbers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, Final
+
+from jellyfish import damerau_levenshtein_distance
+from starlette.responses import Response
+
+from messages.errors import Invalid
+from messages.history import HistoryActivityRequested, HistoryRequested
+from messages.history_report import ListedRequest
+from messages.lists.investigators import ListedCase
+from messages.values.typed import plain_number
+from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Text
+from workers.portal.forms import Form
+from workers.portal.pages.clinicians.delegates import no_supervisor, supervisors_of
+from workers.portal.pages.clinicians.history_replies import SEARCHERS, show_answer
+from workers.portal.pages.clinicians.requests import read_request
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+
+_NO_NAME: Final = {"no_name": "Enter the name in letters. For somebody with one name, enter FNU as the first name."}
+PATIENT: Final[tuple[Field, ...]] = (
+    Text("patient.first_name", "First name", errors=_NO_NAME),
+    Text("patient.last_name", "Last name", errors=_NO_NAME),
+    Date("patient.date_of_birth", "Date of birth"),
+)
+DETAILS: Final[tuple[Field, ...]] = (
+    Text("patient.middle_name", "Middle name", is_optional=True),
+    Choice("patient.gender", "Sex", options={"F": "Female", "M": "Male", "U": "Unknown"}, is_optional=True),
+    Text("patient.zip", "ZIP code", is_optional=True, is_short=True),
+)
+_REASON: Final = Text("reason", "Reason", hint="It is stored with the request.", rows=3)
+PERIOD: Final = (
+    Date(
+        "period",
+        "First day of the report",
+        is_optional=True,
+        is_sent=False,
+        hint="Leave it empty for the usual period.",
+    ),
+    Date("until", "Last day of the report", is_optional=True, is_sent=False, hint="Leave it empty for today."),
+)
+_REFUSALS: Final = {
+    "not_linked": "You can no longer search for this supervisor.",
+    "too_old": "The search took too long. Send it again.",
+    "training_missing": "You need the training before you can ask. Contact the program office to book it.",
+}
+
+
+@page("/search", *SEARCHERS)
+async def search(visit: Visit) -> Response:
+    """Answer the form with the report. ``again`` in the address fills it in from an earlier request."""
+    supervisors = await supervisors_of(visit)
+    if "delegate" in visit.user.rights and not supervisors:
+        return no_supervisor(visit)
+    initial: dict[str, Any] = {"on_behalf_of": next(iter(supervisors))} if len(supervisors) == 1 else {}
+    if again := visit.request.query_params.get("again"):
+        earlier = await read_request(visit, again)
+        if earlier.is_copy:  # this search gives a report that is not for patients
+            return visit.redirect(f"/admin/copy?again={earlier.request_id}")
+        initial |= values_of(earlier)
+    is_approved_first = visit.user.history == "investigator"
+    form = Form(
+        visit,
+        *_questions(visit.user.history, supervisors),
+        button="Send the request" if is_approved_first else "Search",
+        initial=initial,
+        errors=_REFUSALS,
+    )
+    period = period_of(visit, form, form.values.get("date_of_death"))
+    await _check_case_number(visit, form)
+    if answer := await form.send(HistoryRequested, request_id=_request_id(visit, form), period=period):
+        return show_answer(visit, answer)
+    title = "Request a patient's history" if is_approved_first else "Search for a patient"
+    return visit.render("history/search.html", title, form=form)
+
+
+async def _check_case_number(visit: Visit, form: Form) -> None:
+    """Stop the mistyped number of an open case. The workers record any other, and three refusals open a conduct case."""
+    if not (number := form.values.get("case_number")):
+        return
+    with suppress(Invalid):  # a list takes only a short number in ASCII
+        if (await visit.read_list("cases", only=number)).items:
+            return
+        cases = (await visit.read_list("cases", state="open")).items
+        own = [plain_number(case.case_number) for case in cases if isinstance(case, ListedCase)]
+        if any(damerau_levenshtein_distance(plain_number(number), meant) <= 1 for meant in own):
+            form.fail(form.fields["case_number"].errors["no_active_case"], "case_number")
+
+
+def _questions(history: str, supervisors: Mapping[str, str]) -> Iterator[Field | Group]:
+    if supervisors:
+        gone = {"missing": "Choose a supervisor for whom you can search."}
+        yield Choice("on_behalf_of", "Supervisor", options=supervisors, errors=gone)
+    if history in ("investigator", "examiner"):
+        closed = {"no_active_case": "You have no open case with this number. Open it under “Cases” first."}
+        yield Text("case_number", "Case number", is_short=True, errors=closed)
+    is_vet = history == "animals"
+    for field in PATIENT:
+        yield replace(field, label=f"Owner's {field.label.lower()}") if is_vet else field
+    animal: list[Field] = [Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)]
+    if is_vet:
+        yield Text(
+            "animal.name", "Animal's name", hint="Leave it empty for all animals of the owner.", is_optional=True
+        )
+    else:
+        hint = "Only if the patient is an animal. The other facts are then the owner's."
+        animal.insert(0, Text("animal.name", "Animal's name", hint=hint, is_optional=True))
+    if history == "examiner":
+        yield Date("date_of_death", "Date of death")
+    yield Group("Add details or change the period", *DETAILS, *animal, *PERIOD, is_folded=True)
+    if history in ("treating", "animals"):
+        missing = {"missing": "Confirm that this is a current patient. You may not look up anybody else."}
+        yield Checkbox("is_current_patient", "This is a current patient", errors=missing)
+    if history == "administrator":
+        yield _REASON
+
+
+def values_of(request: ListedRequest) -> dict[str, Any]:
+    """Return the values of the form that made a request. A new search gets the usual period."""
+    parts = {"patient": request.patient, "animal": request.animal}
+    values = {f"{name}.{key}": value for name, part in parts.items() if part for key, value in part}
+    return values | {"on_behalf_of": request.on_behalf_of or None, "case_number": request.case_number or None}
+
+
+@page("/activity", "search", "administer")
+async def activity(visit: Visit) -> Response:
+    """List the fills under the user's own numbers. An administrator names a prescriber or a pharmacy."""
+    is_own = visit.user.history != "administrator"
+    whose = (
+        Text("prescriber", "Prescriber's DEA number or NPI", is_optional=True, is_short=True),
+        Text("pharmacy", "Or the pharmacy's DEA number", is_optional=True, is_short=True),
+        _REASON,
+    )
+    no_numbers = "Your account has no DEA number or NPI under which pharmacies report your prescriptions."
+    form = Form(
+        visit,
+        *(() if is_own else whose),
+        Group("Change the period", *PERIOD, is_folded=True),
+        button="Show the fills",
+        errors=_REFUSALS | {"no_numbers": no_numbers, "supervisor_missing": no_numbers},
+    )
+    period = period_of(visit, form)
+    if answer := await form.send(HistoryActivityRequested, request_id=_request_id(visit, form), period=period):
+        return show_answer(visit, answer)
+    title = "Fills under my name" if is_own else "Fills of a prescriber or pharmacy"
+    lead = "See what pharmacies have reported under your DEA number or NPI, for all patients."
+    lead = lead if is_own else "Enter the number of one prescriber or of one pharmacy."
+    return visit.render("form.html", title, form=form, back=("Back to the search", "/search"), lead=lead)
+
+
+def period_of(visit: Visit, form: Form, last_day: object = None) -> dict[str, Any] | None:
+    """Return the period in the fields of ``PERIOD``, or None for the usual one."""
+    first, last = form.values.get("period"), form.values.get("until")
+    if first is None:
+        if last is not None:
+            form.fail("Enter the first day too.", "period")
+        return None
+    last = last or last_day or visit.today
+    if last < first:
+        form.fail("The first day must not be after the last day.", "period")
+    return {"from_on": first, "to_on": last}
+
+
+def _request_id(visit: Visit, form: Form) -> str:
+    """Return the same id for a double click, and another one if the user went back and changed the form."""
+    return visit.new_id(repr(form.values))

@@ -1,0 +1,1 @@
+"""Pages for pharmacies and practices that report dispensations."""

@@ -1,0 +1,79 @@
+"""Ask the program office to register a pharmacy or practice. The request is a ticket."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from starlette.responses import Response
+
+from messages.list import ListedTicket
+from messages.results import NewTicket
+from messages.ticket import TicketOpened
+from messages.values.identifiers import dea_is_valid
+from messages.values.typed import plain_number
+from workers.portal.fields import Choice, Text
+from workers.portal.forms import Form
+from workers.portal.request_context import Visit, result_of
+from workers.portal.routing import page
+
+_DISPENSER_KINDS: Final = {
+    "Pharmacy": "pharmacy",
+    "Veterinarian": "veterinarian",
+    "Other prescriber who dispenses": "practitioner",
+}
+_KINDS: Final = {label: label for label in _DISPENSER_KINDS}
+_DESCRIPTION: Final = re.compile(
+    r"Please register (?P<name>.+) for reporting, with me as its contact\.\nKind: (?P<kind>.+)\nDEA number: (?P<dea>.+)"
+)
+"""Reads the description that the form below writes. Stored tickets have this wording, so it must keep matching them."""
+
+
+@page("/reports/register", "anyone")
+async def ask_to_be_registered(visit: Visit) -> Response:
+    """Open a ticket with what an administrator needs to register a dispenser."""
+    user = visit.visitor
+    form = Form(
+        visit,
+        Text("subject", "Name of the pharmacy or practice", autocomplete="organization"),
+        Choice("kind", "Kind of dispenser", options=_KINDS, is_sent=False),
+        Text(
+            "dea",
+            "DEA number",
+            hint="Leave it empty only if you have none.",
+            is_optional=True,
+            is_short=True,
+            is_sent=False,
+        ),
+        Text("requester_name", "Your name", autocomplete="name"),
+        Text("requester_phone", "Phone number", type="tel", autocomplete="tel", is_short=True),
+        Text("requester_email", "E-mail address", type="email", autocomplete="email", hint="You will report with it."),
+        button="Ask to be registered",
+        initial={"requester_name": user.name, "requester_email": user.address} if user else {},
+    )
+    name, dea = form.values.get("subject"), plain_number(form.values.get("dea") or "")
+    if dea and not dea_is_valid(dea):
+        form.fail("Check the DEA number. It has two letters and seven digits, as on your certificate.", "dea")
+    facts = f"Kind: {form.values.get('kind')}\nDEA number: {dea or 'none'}"
+    description = f"Please register {name} for reporting, with me as its contact.\n{facts}"
+    if answer := await form.send(
+        TicketOpened, ticket_id=visit.new_id(), category="medium", subject=f"Register {name}", description=description
+    ):
+        number = result_of(answer, NewTicket).number
+        return visit.redirect(
+            "/help/sent", f"Your request is ticket {number}. Once you are registered, we e-mail you how to report."
+        )
+    lead = "The program office registers your pharmacy or practice, with you as its contact. You need no account."
+    return visit.render(
+        "form.html", "Ask to be registered", form=form, lead=lead, back=("How to report", "/reports/how")
+    )
+
+
+def read_registration_request(ticket: ListedTicket) -> dict[str, str | None]:
+    """Return a ticket's answers by the fields of ``dispenser.registered``. Any other ticket gives only its requester."""
+    answers = {"contact_email": ticket.requester_email, "contact_phone": ticket.requester_phone}
+    if description := _DESCRIPTION.fullmatch(ticket.description):
+        answers["name"] = description["name"]
+        answers["dispenser_kind"] = _DISPENSER_KINDS.get(description["kind"])
+        answers["dea"] = None if description["dea"] == "none" else description["dea"]
+    return answers

@@ -1,0 +1,213 @@
+"""The pages of a pharmacy's contact: what is missing or wrong, sending a file, and the zero report."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import date
+from typing import Final
+
+from starlette.responses import Response
+
+from messages.asap.form_messages import words_of
+from messages.codec import Limits
+from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
+from messages.list import MissingDays, OpenError, Submission
+from messages.lists.pharmacies import OwnPharmacy
+from messages.problems import problems
+from messages.results import ReportedFault, SubmissionReport
+from workers.portal import wording
+from workers.portal.fields import Checkbox, Choice, Date, File
+from workers.portal.forms import Form
+from workers.portal.pages.dispensers.fill import FILE_NAMES, answers_of_error, answers_of_fill
+from workers.portal.request_context import Visit, result_of
+from workers.portal.routing import page
+from workers.portal.site import PortalSettings
+
+_BACK: Final = ("Dispensing reports", "/reports")
+_OUTCOMES: Final = {
+    "accepted": ("Accepted", "good", "Your report is accepted"),
+    "partly_accepted": ("Partly accepted", "look", "Some records need a correction"),
+    "refused": ("Not accepted", "act", "Your report is not accepted"),
+    "failed": ("Not accepted", "act", "Your file is not accepted"),
+    "zero_report": ("Accepted", "good", "Your zero report is accepted"),
+    "test": ("Test only", "", "Your test file is checked"),
+    "void": ("Withdrawal", "", "We received your withdrawal"),
+}
+"""For each verdict: a tag, its tone, and the title of the page."""
+
+
+@dataclass(frozen=True, slots=True)
+class Correction:
+    """What to correct in one record. Without a prescription number, it is about the file or the pharmacy."""
+
+    prescription: str
+    filled_on: str
+    advice: Sequence[str]
+    for_vendor: Sequence[str] = ()
+    pharmacy: str = ""
+    answers: Mapping[str, str] | None = None
+    """What an open error fills in on the form for one fill."""
+    heading: str = ""
+    """What to call it, if it is not about a prescription."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """The report on a submission, as a page shows it."""
+
+    report: SubmissionReport
+    tag: str
+    tone: str
+    title: str
+    errors: Sequence[Correction]
+    warnings: Sequence[Correction]
+
+
+@page("/reports", "pharmacy")
+async def reports(visit: Visit) -> Response:
+    """Show the days that are missing, the records to correct, and what was sent."""
+    pharmacies = await _pharmacies(visit)
+    names = {one.dispenser: one.name for one in pharmacies}
+    errors, sent = await visit.read_list("open_errors"), await visit.read_list("submissions")
+    return visit.render(
+        "pharmacy/reports.html", "Dispensing reports", missing=await visit.read_list("missing_days"), errors=errors, sent=sent,
+        corrections=[_waiting(one, names if len(names) > 1 else {}) for one in errors.items if isinstance(one, OpenError)],
+        outcome_of=_outcome_of, pharmacies=pharmacies, form_names=FILE_NAMES, answers_of=answers_of_fill,
+    )  # fmt: skip
+
+
+def _file_bytes_max(settings: PortalSettings) -> int:
+    """Return the largest upload. Base64 makes it a third larger, and it must still fit into a message."""
+    return min(settings.file_bytes_max, Limits().file_bytes_max) * 2 // 3
+
+
+@page("/reports/new", "pharmacy", file_bytes_max=_file_bytes_max)
+async def new_report(visit: Visit) -> Response:
+    """Take an ASAP file, and show its report."""
+    most = _file_bytes_max(visit.site.settings)
+    hint = f"The ASAP file from your pharmacy software, up to {wording.size(most)}."
+    form = Form(visit, File("content", "Report file", bytes_max=most, hint=hint), button="Send the report")
+    if form.is_valid:
+        upload = form.values["content"]
+        name = "".join(filter(str.isprintable, upload.name))[:200]
+        content = base64.b64encode(upload.content).decode()
+        answer = await form.send(DispensationFileUploaded, content=content, file_name=name or None) or form.refusal
+        if answer is not None and answer.result is not None:
+            form.errors.clear()  # the report explains a refusal better
+            outcome = _outcome(result_of(answer, SubmissionReport))
+            return visit.render("pharmacy/outcome.html", outcome.title, outcome=outcome, back=_BACK)
+        if form.is_unanswered:
+            return _waits(visit)
+    waiting = await visit.read_list("open_errors")
+    return visit.render(
+        "pharmacy/new.html",
+        "Send a report",
+        form=form,
+        pharmacies=await _pharmacies(visit),
+        waiting=waiting,
+        back=_BACK,
+    )
+
+
+@page("/reports/zero", "pharmacy")
+async def zero_report(visit: Visit) -> Response:
+    """Take a report that nothing was dispensed on some days."""
+    pharmacies = await _pharmacies(visit)
+    options = {one.dispenser: f"{one.name} ({one.dispenser})" for one in pharmacies if one.allows_sender}
+    example = f"For example, {visit.today.month} {visit.today.day} {visit.today.year}"
+    form = Form(
+        visit,
+        Choice("dispenser", "Pharmacy or practice", options=options),
+        Date("from_on", "First day", hint=example),
+        Date("to_on", "Last day", hint="For one day, repeat the first day."),
+        Checkbox("is_confirmed", "No controlled substance was dispensed on these days", is_sent=False),
+        button="Send the zero report",
+        initial={"dispenser": next(iter(options))} if len(options) == 1 else {},
+    )
+    if await form.send(DispensationZeroReported, is_from_form=True):
+        days = " to ".join(dict.fromkeys(wording.day(form.values[name]) for name in ("from_on", "to_on")))
+        return visit.redirect("/reports", f"Your zero report for {days} is accepted. You get a confirmation by e-mail.")
+    if form.is_unanswered:
+        return _waits(visit)
+    missing = [one for one in (await visit.read_list("missing_days")).items if isinstance(one, MissingDays)]
+    return visit.render(
+        "pharmacy/zero.html", "Report days with nothing dispensed", form=form, pharmacies=pharmacies, missing=missing,
+        back=_BACK,
+    )  # fmt: skip
+
+
+async def _pharmacies(visit: Visit) -> Sequence[OwnPharmacy]:
+    return [one for one in (await visit.read_list("pharmacies")).items if isinstance(one, OwnPharmacy)]
+
+
+def _waits(visit: Visit) -> Response:
+    """Say that a report waits for its turn. This page asks the workers nothing, because they may be stopped."""
+    visit.status = 202
+    visit.forms.clear()
+    return visit.render("pharmacy/waits.html", "Your report is received, but not checked yet", back=_BACK)
+
+
+def _outcome_of(submission: Submission) -> Outcome:
+    report = SubmissionReport.model_validate(submission.report)
+    if submission.file_name in FILE_NAMES:
+        faults = [fault.model_copy(update={"message": words_of(fault), "for_vendor": ""}) for fault in report.faults]
+        outcome = _outcome(report.model_copy(update={"faults": tuple(faults)}))
+        is_in_doubt = outcome.warnings and submission.fill is not None and submission.fill.is_active
+        return replace(outcome, tag="Stored with a warning", tone="look") if is_in_doubt else outcome
+    return _outcome(report)
+
+
+def _outcome(report: SubmissionReport) -> Outcome:
+    is_partial = report.status != "accepted" and report.verdict in ("zero_report", "void")
+    tag, tone, title = _OUTCOMES[report.status if is_partial else report.verdict]
+    errors = _corrections(fault for fault in report.faults if fault.severity != "warning")
+    warnings = _corrections(fault for fault in report.faults if fault.severity == "warning")
+    return Outcome(report, tag=tag, tone=tone, title=title, errors=errors, warnings=warnings)
+
+
+def _corrections(faults: Iterable[ReportedFault]) -> Sequence[Correction]:
+    by_record: dict[tuple[str, str, str], list[ReportedFault]] = {}
+    for fault in faults:
+        by_record.setdefault((fault.prescription or "", fault.fill_date or "", fault.pharmacy or ""), []).append(fault)
+    are_many = len({pharmacy for _, _, pharmacy in by_record if pharmacy}) > 1
+    return [
+        _correction(prescription, filled_on, own, pharmacy if are_many else "")
+        for (prescription, filled_on, pharmacy), own in by_record.items()
+    ]
+
+
+def _correction(prescription: str, filled_on: str, faults: Sequence[ReportedFault], pharmacy: str) -> Correction:
+    advice = list(dict.fromkeys(fault.message for fault in faults))
+    for_vendor = [fault.for_vendor for fault in faults if fault.for_vendor]
+    return Correction(prescription, _day(filled_on), advice, for_vendor, pharmacy)
+
+
+def _waiting(error: OpenError, names: dict[str, str]) -> Correction:
+    """Describe an open error. A report explains only its first errors, so the others get the general text of their checks."""
+    pharmacy = names.get(error.dispenser, error.dispenser) if names else ""
+    if error.problem == "failed_file":
+        return _describe_failed_file(error, pharmacy)
+    answers = answers_of_error(error)
+    if faults := [ReportedFault.model_validate(fault) for fault in error.faults]:
+        correction = _correction(error.prescription_number, error.filled_on, faults, pharmacy)
+        return replace(correction, answers=answers)
+    advice = [problems()[check].cause for check in error.checks if check in problems()]
+    advice.append("Send this prescription again in a smaller file to see which field is wrong.")
+    return Correction(error.prescription_number, _day(error.filled_on), advice, pharmacy=pharmacy, answers=answers)
+
+
+def _describe_failed_file(error: OpenError, pharmacy: str) -> Correction:
+    faults = [ReportedFault.model_validate(fault) for fault in error.faults]
+    correction = _correction("", "", faults, pharmacy)
+    name = error.file_name or error.transaction
+    return replace(correction, heading=f"The whole file {name} failed on {wording.day(error.reported_on)}")
+
+
+def _day(text: str) -> str:
+    """Return a date in words. It is empty if the date was itself the fault."""
+    with suppress(ValueError):
+        return wording.day(date.fromisoformat(text))
+    return ""

@@ -1,0 +1,1 @@
+"""Pages for investigators and the medical marijuana registry."""

@@ -1,0 +1,26 @@
+"""The marijuana registry checks a card."""
+
+from __future__ import annotations
+
+from starlette.responses import Response
+
+from messages.card import CardChecked
+from messages.history_report import HistoryAnswer
+from workers.portal.fields import Date, Text
+from workers.portal.forms import Form
+from workers.portal.request_context import Visit, result_of
+from workers.portal.routing import page
+
+
+@page("/cards", "cards")
+async def check_card(visit: Visit) -> Response:
+    """Say whether a card is valid today. The answer stands above what was typed, so that a slip can be seen."""
+    form = Form(
+        visit,
+        Text("number", "Card number", is_short=True, hint="Spaces and dashes do not matter."),
+        Date("date_of_birth", "Cardholder's date of birth"),
+        button="Check card",
+    )
+    answer = await form.send(CardChecked, request_id=visit.new_id())
+    told = result_of(answer, HistoryAnswer) if answer else None
+    return visit.render("enforcement/cards.html", "Check a medical marijuana card", form=form, told=told)

@@ -1,0 +1,86 @@
+"""The cases of investigators, and the administrators' decisions on their requests."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starlette.responses import Response
+
+from messages.history import HistoryRequestDecided, HistoryRequestsListed
+from messages.history_report import HistoryAnswer
+from messages.review import ReviewCaseClosed, ReviewCaseOpened
+from workers.portal.fields import Choice, Date, Group, Hidden, Text
+from workers.portal.forms import Form
+from workers.portal.pages.clinicians.requests import read_request
+from workers.portal.request_context import Visit
+from workers.portal.routing import page
+from workers.portal.wording import day
+
+_DECISIONS: Final = {"approve": "Approve", "deny": "Deny"}
+
+
+@page("/cases", "cases")
+async def cases(visit: Visit) -> Response:
+    """List the user's cases, and open another one."""
+    number = Text(
+        "case_number", "Case number", is_short=True, hint="As in your agency's records. Do not use a person's name.",
+        errors={"case_open": "You have an open case with this number already."},
+    )  # fmt: skip
+    form = Form(visit, number, button="Open case")
+    if await form.send(ReviewCaseOpened):
+        when = "After your training, you" if visit.user.is_limited else "You"
+        return visit.redirect("/cases", f"The case is open. {when} can request a patient's history for it.")
+    return visit.render("enforcement/cases.html", "Cases", form=form, cases=await visit.read_list("cases"))
+
+
+@page("/cases/close", "cases")
+async def close_case(visit: Visit) -> Response:
+    """Close a case after a confirmation. Its number is posted, so that it is in no address."""
+    number = visit.posted.get("case_number")
+    if not number:
+        return visit.redirect("/cases")
+    form = Form(
+        visit, Hidden("case_number"), button="Close case", name="confirm", initial={"case_number": number},
+        errors={"case_not_open": "This case is closed already."}, is_dangerous=True,
+    )  # fmt: skip
+    if await form.send(ReviewCaseClosed):
+        return visit.redirect("/cases", "The case is closed.")
+    lead = f"After you close case {number}, you cannot request, collect or open reports for it."
+    return visit.render("form.html", "Close this case?", form=form, lead=lead, back=("Cases", "/cases"))
+
+
+@page("/admin/requests", "administer")
+async def waiting_requests(visit: Visit) -> Response:
+    """List the requests that wait for a decision, the oldest first."""
+    answer = await visit.read(HistoryRequestsListed, HistoryAnswer, is_waiting=True)
+    return visit.render("enforcement/requests.html", "Investigators’ requests", requests=answer.requests)
+
+
+@page("/admin/requests/{request}", "administer")
+async def decide(visit: Visit) -> Response:
+    """Show a request, and approve or deny it."""
+    request = await read_request(visit, visit.path["request"], is_deciding=True)
+    form = Form(
+        visit,
+        Choice("decision", "Your decision", options=_DECISIONS, hint="It cannot be changed later."),
+        Group(
+            "Period that the report may cover",
+            Date("period.from_on", "First day", hint=""),
+            Date("period.to_on", "Last day", hint="", errors={"not_valid": "The last day cannot be before the first."}),
+        ),
+        Text("reason", "Reason", rows=3, is_optional=True, hint="The investigator will read this."),
+        button="Save decision",
+        initial={"period.from_on": request.period.from_on, "period.to_on": request.period.to_on},
+        errors={"nothing_to_decide": "This request no longer waits for a decision. Yours was not saved."},
+    )
+    asked = request.period
+    for name in ("period.from_on", "period.to_on") if form.values.get("decision") == "approve" else ():
+        if (given := form.values[name]) is not None and not asked.from_on <= given <= asked.to_on:
+            form.fail(f"Enter a day within the request, from {day(asked.from_on)} to {day(asked.to_on)}.", name)
+    if await form.send(HistoryRequestDecided, request_id=request.request_id):
+        verb = "approved" if form.values["decision"] == "approve" else "denied"
+        return visit.redirect("/admin/requests", f"You {verb} the request. The investigator gets an e-mail.")
+    return visit.render(
+        "enforcement/decide.html", "Request of an investigator", request=request, form=form,
+        back=("Investigators’ requests", "/admin/requests"),
+    )  # fmt: skip

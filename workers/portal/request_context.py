@@ -1,0 +1,275 @@
+"""One request: who makes it, how a page asks the workers, and how it answers."""
+
+from __future__ import annotations
+
+import hmac
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import date, datetime
+from functools import cached_property
+from typing import Any, Protocol, TypeVar
+from urllib.parse import urlencode
+
+from pydantic import BaseModel
+from pydantic_core import to_json
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import HTMLResponse, RedirectResponse, Response
+
+from messages.answer import Answer
+from messages.errors import Invalid
+from messages.list import PUBLIC_LISTS, ListPage, ListRequested
+from messages.message import Message
+from messages.session import SessionChecked, SignedIn, session_hash
+from workers.portal.acting import NotAllowed, with_acting_person
+from workers.portal.cookies import BROWSER, NOTICE, SESSION, WANTED, BrowserSecret, cookie_name, set_cookie
+from workers.portal.form_data import Posted
+from workers.portal.navigation import home_of, links_of
+from workers.portal.rendering import templates
+from workers.portal.sending import Refused, Sender, new_form_id
+from workers.portal.site import Site
+
+Parsed = TypeVar("Parsed", bound=BaseModel)
+_LOCAL_PATH = re.compile(r"/(?!/)[!-\[\]-~]{0,500}")
+VISITOR = "visitor"
+"""The ``identity`` of whoever is not signed in."""
+
+
+class HasErrors(Protocol):
+    """A form, as far as the layout needs it."""
+
+    errors: dict[str, str]
+
+
+def result_of(answer: Answer, model: type[Parsed]) -> Parsed:
+    """Return the result of an answer as its type."""
+    return model.model_validate_json(to_json(answer.result))
+
+
+@dataclass
+class Visit:
+    """What a page gets."""
+
+    site: Site
+    request: Request
+    is_staff: bool = False
+    """Whether this is a page for administrators or support."""
+    visitor: SignedIn | None = None
+    """Who is signed in, if anybody is."""
+    posted: Posted = field(default_factory=Posted)
+    forms: list[HasErrors] = field(default_factory=list)
+    status: int = 200
+    unsent: Posted = field(default_factory=Posted)
+    """A form that the user could not send earlier. ``Form`` shows it again."""
+    bookmark: str = ""
+    """A name under which other pages can find the answer to this form: see ``kept_pages.bookmarked``."""
+
+    def __post_init__(self) -> None:
+        self.secret = BrowserSecret.of(self._cookie(SESSION))
+        self.browser = BrowserSecret.of(self._cookie(BROWSER))
+        self._kept_secret = self.secret
+        self._notice = self.secret.unlock(self._cookie(NOTICE))
+        self._next_notice = ""
+
+    # Who and what.
+
+    @property
+    def user(self) -> SignedIn:
+        """Return who is signed in, on a page that needs somebody."""
+        if self.visitor is None:
+            raise NotAllowed
+        return self.visitor
+
+    @property
+    def path(self) -> Mapping[str, str]:
+        """Return the parameters in the page's address."""
+        return self.request.path_params
+
+    @property
+    def today(self) -> date:
+        """Return the date in the program's time zone."""
+        return self.site.clock().astimezone(self.site.settings.zone).date()
+
+    @property
+    def next_page(self) -> str:
+        """Return where the user wanted to go before signing in, or the start page. Never another site."""
+        wanted = self.request.query_params.get("next", "")
+        return wanted if _LOCAL_PATH.fullmatch(wanted) else "/"
+
+    @property
+    def remembered_page(self) -> str:
+        """Return the ``next_page`` that this browser had when it asked for a one-time link, or the start page."""
+        wanted = self.secret.unlock(self._cookie(WANTED))
+        return wanted if _LOCAL_PATH.fullmatch(wanted) else "/"
+
+    def remember_next_page(self, response: Response) -> Response:
+        """Keep ``next_page`` in the browser, because the link in an e-mail cannot carry it."""
+        set_cookie(response, WANTED, self.secret.lock(self.next_page), self.site.settings)
+        return response
+
+    def with_next(self, path: str) -> str:
+        """Return the address of a further step, after which ``next_page`` is still the same."""
+        return f"{path}?{urlencode({'next': self.next_page}, safe='/')}"
+
+    # Tokens of forms.
+
+    @property
+    def identity(self) -> str:
+        """Return what names the user in all sessions."""
+        return VISITOR if self.visitor is None else f"{self.visitor.holder} {self.visitor.id or self.visitor.address}"
+
+    @cached_property
+    def form_token(self) -> str:
+        """Return what proves under which session a form was shown, and to whom in this browser."""
+        return f"{self.secret.form_token}.{self.browser.lock(self.identity)}"
+
+    @property
+    def is_form_current(self) -> bool:
+        """Return whether the posted form was shown under the secret that the browser has now."""
+        token = self.posted.get("_token").partition(".")[0]
+        return hmac.compare_digest(token.encode(), self.secret.form_token.encode())
+
+    @property
+    def form_author(self) -> str:
+        """Return the ``identity`` to which the posted form was shown. It is empty if that was not in this browser."""
+        return self.browser.unlock(self.posted.get("_token").partition(".")[2])
+
+    @property
+    def typing_key(self) -> str:
+        """Return the key with which the script encrypts what the user types. It ends with the session."""
+        return self.secret.derive("typing", self.identity).hex()
+
+    # The session.
+
+    @property
+    def session_tag(self) -> str:
+        """Return what tells the tabs of a browser that one of them has signed in or out. It is no secret."""
+        return self.secret.derive("tabs").hex()[:16]
+
+    @property
+    def has_cookie(self) -> bool:
+        """Return whether the request came with a secret. A browser that blocks cookies never has one."""
+        return self.secret.text == self._cookie(SESSION)
+
+    @property
+    def next_secret(self) -> BrowserSecret:
+        """Return the secret that the browser has after this request."""
+        return self._kept_secret
+
+    @property
+    def session(self) -> str:
+        """Return what names this browser's session in messages."""
+        return session_hash(self.secret.text)
+
+    @property
+    def new_session(self) -> str:
+        """Return what names the session that the posted form would begin. ``begin_session`` gives it to the browser."""
+        return session_hash(self.secret.for_sign_in(self._sender.form_id).text)
+
+    def begin_session(self) -> None:
+        """Give the browser the secret of ``new_session``."""
+        self._kept_secret = self.secret.for_sign_in(self._sender.form_id)
+
+    def forget_session(self) -> None:
+        """Make the browser a new visitor."""
+        self._kept_secret, self.visitor = BrowserSecret.of(), None
+
+    async def check_session(self) -> None:
+        """Ask the workers who is signed in. Nothing is cached, so a suspension holds from the next click on."""
+        if self.secret.is_session:
+            try:
+                answer = await Sender(self.site, self.secret).send(SessionChecked, {"session": self.session})
+                self.visitor = result_of(answer, SignedIn)
+            except Refused as refused:
+                if refused.answer.code != "session_over":
+                    raise
+
+    # Messages.
+
+    @property
+    def sent_at(self) -> datetime:
+        """Return the time for a field such as ``agreed_at``. Both clicks of a double click get the same."""
+        return self._sender.sent_at
+
+    @property
+    def shown_at(self) -> datetime:
+        """Return when the posted form was shown. It stays the same however late the form is sent again."""
+        return self._sender.shown_at
+
+    def new_id(self, purpose: str = "record") -> str:
+        """Return a random id for what the posted form creates. Both clicks of a double click get the same."""
+        return self._sender.new_id(purpose)
+
+    def new_form_id(self) -> str:
+        """Return the id for a form on this page."""
+        return new_form_id(self.site.clock())
+
+    async def send(self, model: type[Message], /, *, acting: str = "", **fields: Any) -> Answer:
+        """Send a message in the user's name, and return its answer. Give secrets as plain text, and no ``answer_key``.
+
+        Raises:
+            Invalid, Refused, BrokerAway: see ``Sender.send``. If the page does not catch them, an error page explains them.
+        """
+        fields = with_acting_person(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
+        return await self._sender.send(model, fields, fields.get("file_name", ""))
+
+    async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
+        """Ask a question that changes nothing, and return its result. Unlike ``send``, each call is a new message."""
+        if not (model is ListRequested and fields["list"] in PUBLIC_LISTS and not self.is_staff):
+            fields = with_acting_person(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
+        return result_of(await Sender(self.site, self.secret).send(model, fields), returns)
+
+    async def read_list(self, name: str, /, **fields: Any) -> ListPage:
+        """Return a page of a list: the first, or the one that the button "Next page" asks for."""
+        after = self.posted.get("_after") if self.posted.get("_list") == name else ""
+        return await self.read(ListRequested, ListPage, **{"list": name, "after": after or None} | fields)
+
+    async def read_one(self, name: str, returns: type[Parsed], only: str | None = None, /, **fields: Any) -> Parsed:
+        """Return one row of a list. If there is none, the user gets "Page not found"."""
+        try:
+            page = await self.read(ListRequested, ListPage, list=name, only=only, **fields)
+        except Invalid:
+            raise HTTPException(404) from None
+        for item in page.items:
+            if isinstance(item, returns):
+                return item
+        raise HTTPException(404)
+
+    # Answers.
+
+    def render(self, template: str, /, title: str, **facts: Any) -> Response:
+        """Return a page. ``title`` is also in the browser's history, so it never names a patient."""
+        failed = [form for form in self.forms if form.errors]
+        text = (
+            templates()
+            .get_template(template)
+            .render(
+                {"notice": self._notice} | facts, visit=self, user=self.visitor, site=self.site.settings, title=title,
+                failed=failed, links=links_of(self.visitor), home=home_of(self.visitor),
+            )
+        )  # fmt: skip
+        self._notice = ""
+        return HTMLResponse(text, 422 if failed and self.status == 200 else self.status)
+
+    def redirect(self, path: str, notice: str = "") -> Response:
+        """Go to another page. The notice appears at its top, once: say what happened and what happens next."""
+        self._next_notice = notice or self._notice
+        return RedirectResponse(path, 303)
+
+    def set_cookies(self, response: Response) -> None:
+        """Add the cookies that have changed."""
+        if self._kept_secret.text != self._cookie(SESSION):
+            set_cookie(response, SESSION, self._kept_secret.text, self.site.settings)
+        if self.browser.text != self._cookie(BROWSER):
+            set_cookie(response, BROWSER, self.browser.text, self.site.settings)
+        if self._next_notice or self._cookie(NOTICE):
+            locked = self._next_notice and self._kept_secret.lock(self._next_notice)
+            set_cookie(response, NOTICE, locked, self.site.settings)
+
+    @cached_property
+    def _sender(self) -> Sender:
+        return Sender(self.site, self.secret, self.posted.get("_id"))
+
+    def _cookie(self, name: str) -> str:
+        return self.request.cookies.get(cookie_name(name, self.site.settings), "")

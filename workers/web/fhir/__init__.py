@@ -1,1 +1,0 @@
-"""Let health record systems ask for patients' histories in their own format, FHIR R4."""
