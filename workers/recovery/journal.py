@@ -1,6 +1,7 @@
 """Read the journal after a database was restored from a backup.
 
-The journal has the incoming messages, and notes with the rows that they changed (``workers.recovery.change_records``). Notes restore what
+The journal has the incoming messages, and notes with the rows that they changed (``workers.recovery.change_records``).
+Notes restore what
 happened. Messages are processed again only where notes are missing, and their outcomes can differ then.
 """
 
