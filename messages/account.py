@@ -40,6 +40,39 @@ from messages.results import (
 from messages.rights import allow
 from messages.session import LoginResult, SessionHash
 
+__all__ = [
+    "AccountChangeDecided",
+    "AccountChangeWithdrawn",
+    "AccountCorrected",
+    "AccountDeaNumberRequested",
+    "AccountDeactivated",
+    "AccountEligibilityKept",
+    "AccountEmailChangeConfirmed",
+    "AccountEmailChangeRequested",
+    "AccountEmailChangeStarted",
+    "AccountFactorAdded",
+    "AccountFactorRemoved",
+    "AccountLoginAttempted",
+    "AccountLoginFailed",
+    "AccountLoginSucceeded",
+    "AccountPasswordReset",
+    "AccountPasswordResetRequested",
+    "AccountPasswordSet",
+    "AccountProfileChanged",
+    "AccountReinstated",
+    "AccountRevoked",
+    "AccountRoleRequested",
+    "AccountSuspended",
+    "AccountTermsAccepted",
+    "AccountTermsPublished",
+    "ChangeOfUser",
+    "FromAddress",
+    "FromAdministrator",
+    "FromUser",
+    "Ground",
+    "RemovableNumber",
+]
+
 Ground = Literal["agreement_breach", "policy_breach", "not_cooperating", "credential_lost", "other"]
 """The reason why an administrator takes access away (rule 20)."""
 

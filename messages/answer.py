@@ -12,6 +12,8 @@ from typing import Literal
 
 from pydantic import BaseModel, ConfigDict, JsonValue
 
+__all__ = ["ANSWER_KIND", "Accepted", "Answer", "AnsweredField", "Status", "status_of"]
+
 ANSWER_KIND = "pmp.answer"
 
 Accepted = Literal["accepted", "partly_accepted"]

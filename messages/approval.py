@@ -26,6 +26,20 @@ from messages.registration import Sha256
 from messages.results import StoredAgencyList
 from messages.rights import allow
 
+__all__ = [
+    "ApprovalAdminAuthorised",
+    "ApprovalAdministratorDecided",
+    "ApprovalAgencyListReceived",
+    "ApprovalDocumentJudged",
+    "ApprovalFollowedUp",
+    "ApprovalSupervisorDecided",
+    "ApprovalTrainingCompleted",
+    "Deficiency",
+    "DoneTask",
+    "FromAdministrator",
+    "ListedPerson",
+]
+
 Deficiency = Literal["signature", "completeness", "legibility", "expired", "other"]
 
 

@@ -12,6 +12,16 @@ from messages.results import EndedCards, StoredCards
 from messages.rights import allow
 from messages.values.formats import Format
 
+__all__ = [
+    "CARDS_PER_MESSAGE",
+    "Card",
+    "CardChecked",
+    "CardListLoaded",
+    "CardNumber",
+    "CardRosterReceived",
+    "CardUnlistedEnded",
+]
+
 CardNumber = Annotated[
     str,
     Format(r"^[A-Za-z0-9][A-Za-z0-9 -]{0,39}$", "must have up to 40 letters, digits, spaces or dashes, like MM-123456"),

@@ -23,6 +23,8 @@ from messages.files.documents import not_json, plain_json
 from messages.files.gunzip import gunzip
 from messages.message import Message, field_names, kinds
 
+__all__ = ["Limits", "decode", "encode", "fault_of", "safe_field_name", "unpacked_size"]
+
 # For each error of pydantic: our own code, which never changes, and the text for the sender.
 _FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
     {

@@ -11,6 +11,17 @@ from messages.message import Email, Line, Message, OrBlank, Prose, Reference, Sh
 from messages.results import NewConductCase
 from messages.rights import allow
 
+__all__ = [
+    "WHAT_NAMES",
+    "ConductNoted",
+    "ConductOutcomeRecorded",
+    "ConductReferred",
+    "ConductReported",
+    "Finding",
+    "FromAdministrator",
+    "What",
+]
+
 What = Literal["unauthorised_use", "suspected_misuse", "policy_violation"]
 Finding = Literal["substantiated", "unsubstantiated", "unfounded"]
 WHAT_NAMES: Final[dict[str, str]] = {

@@ -26,6 +26,8 @@ from messages.results import AppliedCredential, AppliedRoster
 from messages.rights import allow
 from messages.values.formats import Format
 
+__all__ = ["CredentialChanged", "CredentialRosterReceived", "CspHolder", "Number", "PartlyReadHolder", "Status"]
+
 Number = Annotated[
     str,
     Format(

@@ -7,6 +7,8 @@ from typing import Annotated, Literal
 from messages.message import Email, Items, Message, OrBlank, Prose, Reference, codes, person, publishes
 from messages.rights import allow
 
+__all__ = ["DelegateConfirmed", "DelegateDecided", "DelegateLinked", "DelegateUnlinked"]
+
 
 class DelegateLinked(Message):
     """A delegate asks for a link to a supervisor, or the supervisor adds it.

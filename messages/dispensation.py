@@ -49,6 +49,21 @@ from messages.message import (
 from messages.results import RecordVerdict, SubmissionReport
 from messages.rights import allow
 
+__all__ = [
+    "FAULT_LENGTH_MAX",
+    "DispensationFileSubmitted",
+    "DispensationFileUploaded",
+    "DispensationListRequested",
+    "DispensationRecordSubmitted",
+    "DispensationRecordsSubmitted",
+    "DispensationUploadsDelayed",
+    "DispensationZeroReported",
+    "Dispenser",
+    "Patient",
+    "Prescriber",
+    "Record",
+]
+
 _ZERO_DAYS_MAX = 366  # as in a file (check R12)
 
 

@@ -29,6 +29,28 @@ from messages.rights import allow
 from messages.values.formats import Format
 from messages.values.typed import plain_number
 
+__all__ = [
+    "FURTHER_CONTACTS_MAX",
+    "AboutDispenser",
+    "Dea",
+    "DispenserChanged",
+    "DispenserClosed",
+    "DispenserErrorDismissed",
+    "DispenserErrorsClosed",
+    "DispenserExemptionDeclared",
+    "DispenserExemptionEnded",
+    "DispenserRegistered",
+    "DispenserSenderContactSet",
+    "DispenserSenderDecided",
+    "ErrorsOfFile",
+    "Excused",
+    "Exempt",
+    "Ncpdp",
+    "Npi",
+    "Number",
+    "Problem",
+]
+
 Number = Annotated[
     str,
     Format(r"^[A-Z0-9]{7,10}$", "must be a DEA number, NPI or NCPDP number, like AB1234563"),

@@ -24,6 +24,27 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+__all__ = [
+    "AuditKeyMissing",
+    "BrokerAway",
+    "FieldFault",
+    "Invalid",
+    "MailerMisconfigured",
+    "Malformed",
+    "Misconfigured",
+    "NotAuthorised",
+    "Permanent",
+    "PmpError",
+    "RecipientRefused",
+    "StoreAway",
+    "StoreFull",
+    "StoreTooSlow",
+    "StoreUnusable",
+    "Transient",
+    "Unanswered",
+    "UnknownKind",
+]
+
 
 @dataclass(frozen=True, slots=True)
 class FieldFault:

@@ -28,6 +28,29 @@ from messages.session import SessionHash
 from messages.values.formats import Format
 from messages.values.typed import plain_registrant
 
+__all__ = [
+    "OTHER_NAMES_MAX",
+    "Animal",
+    "AnswerKey",
+    "Coordinate",
+    "Criteria",
+    "HistoryActivityRequested",
+    "HistoryCopyRequested",
+    "HistoryPatientAudited",
+    "HistoryPersonChosen",
+    "HistoryReportCollected",
+    "HistoryReportReopened",
+    "HistoryRequestDecided",
+    "HistoryRequested",
+    "HistoryRequestsListed",
+    "HistoryUserAudited",
+    "IdentityDocument",
+    "Number",
+    "OtherName",
+    "Period",
+    "RegistrantNumber",
+]
+
 Coordinate = Annotated[
     str, Format(r"^[A-Za-z0-9_-]{43}$", "must be 32 bytes in base64url without padding (43 characters)")
 ]

@@ -14,6 +14,44 @@ from pydantic import ConfigDict, Field
 from messages.history import Animal, Criteria, Period
 from messages.message import Day, Moment, Part
 
+__all__ = [
+    "FORMAT",
+    "UNKNOWN_DAYS_MAX",
+    "Access",
+    "Amount",
+    "AnswerOutcome",
+    "Assessment",
+    "Audience",
+    "AuditedAct",
+    "AuditedPerson",
+    "AuditedSearch",
+    "Caution",
+    "Class",
+    "DailyDose",
+    "Fact",
+    "Fill",
+    "HistoryAnswer",
+    "HistoryReport",
+    "Identity",
+    "Indicator",
+    "ListedPerson",
+    "ListedRequest",
+    "OwnFills",
+    "Pharmacy",
+    "PostedAlert",
+    "Prescriber",
+    "Proposal",
+    "ProposedPerson",
+    "ReportedPatient",
+    "Result",
+    "Rule",
+    "SearchAudit",
+    "Shown",
+    "Similar",
+    "Summary",
+    "Thresholds",
+]
+
 FORMAT = 1
 """Grows when a field changes its meaning or disappears. New fields may come at any time."""
 UNKNOWN_DAYS_MAX = 365

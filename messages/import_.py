@@ -49,6 +49,45 @@ from messages.registration import Applicant, MediaType, Sha256
 from messages.rights import allow
 from messages.values.typed import read_phone_with_remark
 
+__all__ = [
+    "BATCH_RANGES_MAX",
+    "FILL_CHARS_MAX",
+    "INVITATIONS_MAX",
+    "ROWS_MAX",
+    "SEQ_MAX",
+    "WITHDRAWALS_MAX",
+    "Batch",
+    "BatchRange",
+    "ComparedFills",
+    "FillPeriod",
+    "FillsContained",
+    "ImportAccounts",
+    "ImportComparison",
+    "ImportDelegates",
+    "ImportDispensers",
+    "ImportFills",
+    "ImportInvitations",
+    "ImportLicenses",
+    "ImportReviews",
+    "ImportStarted",
+    "ImportWithdrawal",
+    "ImportedAccount",
+    "ImportedDispenser",
+    "ImportedDocument",
+    "ImportedLicense",
+    "ImportedLink",
+    "ImportedReview",
+    "ImportedRows",
+    "LenientRow",
+    "PharmacyMonth",
+    "PlannedInvitations",
+    "RefusedRow",
+    "StartedImport",
+    "TableBatch",
+    "WithdrawnFills",
+    "joined_periods",
+]
+
 ROWS_MAX: Final = 5000
 FILL_CHARS_MAX: Final = 30_000
 """A compound of 99 ingredients has about 5,000."""

@@ -23,6 +23,33 @@ from messages.registration import Applicant
 from messages.rights import allow
 from messages.values.formats import Format
 
+__all__ = [
+    "PUBLIC_LISTS",
+    "AskedSupervisor",
+    "ConductCase",
+    "DelegateLink",
+    "DueReview",
+    "EndedLink",
+    "Item",
+    "LinkedPerson",
+    "ListName",
+    "ListPage",
+    "ListRequested",
+    "ListedDocument",
+    "ListedPatient",
+    "ListedRegistration",
+    "ListedStep",
+    "ListedTicket",
+    "Mark",
+    "MissingDays",
+    "OpenError",
+    "PostedAlert",
+    "Question",
+    "RaisedAlert",
+    "Standing",
+    "Submission",
+]
+
 ListName = Literal[
     "account",
     "accounts",

@@ -12,6 +12,8 @@ from messages.message import Email, Message, Moment, Prose, codes
 from messages.rights import allow
 from messages.values.formats import Format
 
+__all__ = ["MailAddressRestored", "MailBounced", "MailStatus", "Permanence", "is_mailbox_gone"]
+
 Permanence = Literal["permanent", "transient"]
 MailStatus = Annotated[str, Format(r"^[245]\.[0-9]{1,3}\.[0-9]{1,3}$", "must be a status like 5.1.1")]
 """A status code (RFC 3463), such as ``5.1.1``: no such mailbox. The server's text is left out, because it may be personal."""

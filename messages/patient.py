@@ -12,6 +12,26 @@ from messages.results import MergedPatient, OnePatient, SeparatePatients
 from messages.rights import allow
 from messages.values.formats import Format
 
+__all__ = [
+    "FromAdministrator",
+    "IdentifyingFacts",
+    "NamedPatient",
+    "PatientAlertPosted",
+    "PatientAlertWithdrawn",
+    "PatientId",
+    "PatientKey",
+    "PatientMergeDeclined",
+    "PatientMergeUndone",
+    "PatientMerged",
+    "PatientMixReopened",
+    "PatientMixReported",
+    "PatientProposalsListed",
+    "PatientRejoined",
+    "PatientSplit",
+    "PatientToldApart",
+    "ProposalNumber",
+]
+
 PatientKey = Annotated[str, Format(r"^[0-9a-f]{32}$", "must have 32 hexadecimal digits in lower case (0 to 9, a to f)")]
 """The key that the programme computes from the identifying facts."""
 PatientId = Annotated[

@@ -27,6 +27,24 @@ from messages.message import (
 from messages.rights import allow
 from messages.values.formats import Format
 
+__all__ = [
+    "Applicant",
+    "Consent",
+    "DocumentName",
+    "Form",
+    "FromApplicant",
+    "MediaType",
+    "RegistrationDocumentReceived",
+    "RegistrationEmailVerified",
+    "RegistrationFormChecked",
+    "RegistrationInformationSupplied",
+    "RegistrationSubmitted",
+    "RegistrationVerificationRequested",
+    "RegistrationWithdrawn",
+    "Sha256",
+    "Supervisors",
+]
+
 DocumentName = Literal["identity_form", "photo_id", "other"]
 """The notarised identity form, a copy of a photo ID, or another document that was asked for (rule 4)."""
 

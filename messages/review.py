@@ -7,6 +7,8 @@ from messages.patient import NamedPatient
 from messages.results import DisallowedQuery, OnePatient
 from messages.rights import allow
 
+__all__ = ["AboutCase", "ReviewCaseClosed", "ReviewCaseOpened", "ReviewRecorded", "ReviewRequested"]
+
 
 class AboutCase(Message):
     """The base class of messages about a case of law enforcement."""

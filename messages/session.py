@@ -11,6 +11,22 @@ from messages.results import DisallowedQuery, RefusedLogin
 from messages.rights import allow
 from messages.values.formats import Format
 
+__all__ = [
+    "Launched",
+    "LoginResult",
+    "Right",
+    "SessionChecked",
+    "SessionCodeEntered",
+    "SessionEnded",
+    "SessionHash",
+    "SessionLaunched",
+    "SessionLinkOpened",
+    "SessionLinkRequested",
+    "SignedIn",
+    "UserIdentifier",
+    "session_hash",
+]
+
 SessionHash = Annotated[
     str, Format(r"^[0-9a-f]{64}$", "must have 64 hexadecimal digits in lower case (0 to 9, a to f)")
 ]

@@ -23,6 +23,21 @@ from messages.message import (
 from messages.results import NewTicket
 from messages.rights import allow
 
+__all__ = [
+    "Category",
+    "EscalationTarget",
+    "FromStaff",
+    "TicketAnswered",
+    "TicketAssigned",
+    "TicketClosed",
+    "TicketEscalated",
+    "TicketOpened",
+    "TicketRecategorised",
+    "TicketReopened",
+    "TicketReplyReceived",
+    "TicketResolved",
+]
+
 Category = Literal["critical", "high", "medium", "low"]
 EscalationTarget = Literal["vendor", "state_bureau"]
 

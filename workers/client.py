@@ -37,6 +37,8 @@ from workers.broker.connection import as_broker_away
 from workers.broker.topology import INBOUND
 from workers.infrastructure.retry import retrying
 
+__all__ = ["DIRECT_REPLY", "Publisher", "new_message_id"]
+
 _CONFIRM_SECONDS = 15.0
 DIRECT_REPLY = "amq.rabbitmq.reply-to"
 """Answers to this address go straight to the connection that asked. RabbitMQ stores them nowhere."""

@@ -16,6 +16,8 @@ from messages.list import ListPage
 from messages.message import Message
 from workers.client import Publisher, new_message_id
 
+__all__ = ["A", "HistoryClient", "NotAnswered", "ask_privately"]
+
 A = TypeVar("A", HistoryAnswer, ListPage)
 
 _SECONDS = 30.0

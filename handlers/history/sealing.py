@@ -15,6 +15,8 @@ from joserfc.jwk import ECKey
 
 from messages.errors import Invalid, Malformed
 
+__all__ = ["make_key", "open_sealed", "public_part", "read_public_key", "seal"]
+
 _CURVE: Final = "P-256"
 _HEADER: Final = {"alg": "ECDH-ES", "enc": "A256GCM"}
 _KIB: Final = 1024

@@ -30,6 +30,8 @@ from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationErro
 from messages.envelope import Envelope
 from messages.errors import Misconfigured
 
+__all__ = ["LINK_MARK", "Contents", "SealBroken", "SealingKey", "Vault", "new_private_key"]
+
 _HASHES_AT_ONCE = 2  # each hash needs 64 MiB, and many logins at once must not use up the memory
 LINK_MARK = "link\0"
 """Stands before the secret of a link in the outbox, so that its box cannot be used as the secret of a message."""

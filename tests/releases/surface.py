@@ -144,6 +144,11 @@ def _facts(owner, facts):
             yield f"{owner} needs {fact.name}"
 
 
+def client_modules():
+    """Return the modules of the client API."""
+    return {place.partition(":")[0] for place in CLIENT} | {model.__module__ for model in kinds().values()}
+
+
 def _client():
     """Yield import paths and signatures. A name that has moved counts for its old module too."""
     for place in {*CLIENT, *(model.__module__ for model in kinds().values())}:
