@@ -25,6 +25,7 @@ from messages.results import ReportedFault, SubmissionReport
 from workers.portal.fields import Choice, Date, Field, Group, Hidden
 from workers.portal.fill_file import FIRST_RECORD_LINE, KEY, ndc_of, records_of, write_file
 from workers.portal.forms import Form
+from workers.portal.pages.dispensers.fill_defaults import load_default_answers
 from workers.portal.pages.dispensers.fill_questions import (
     ABROAD,
     KEPT,
@@ -33,7 +34,6 @@ from workers.portal.pages.dispensers.fill_questions import (
     fill_groups,
     reported_group,
 )
-from workers.portal.pages.fill_defaults import load_default_answers
 from workers.portal.request_context import Visit, result_of
 from workers.portal.routing import page
 
