@@ -14,9 +14,9 @@ from messages.errors import Malformed
 from messages.files.gunzip import GZIP_START, gunzip
 from store._legacy import in_background, is_bulk
 from store.contract import Row
-from workers.cli.files import naming, read
 from workers.cli.senders.watch import _STATE
 from workers.cli.senders.watched_folder import SETTLED_SECONDS, WatchedFolder
+from workers.command_support.files import naming, read
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import QueueConsumer
 from workers.fhir.question import Person

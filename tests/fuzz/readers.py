@@ -14,7 +14,7 @@ from messages.files.tables import Layout
 from messages.sheets.column_map import ColumnMap
 from notifier.delivery_reports import Failure, failures_in
 from notifier.mailboxes import Mailbox
-from workers.cli.importing.fills import FillReader
+from workers.data_import.fills import FillReader
 
 _TESTS = Path(__file__).parents[1]
 _LAYOUTS = (

@@ -13,8 +13,8 @@ from tests.simulation.command import run
 from tests.simulation.place import emptied
 from tests.simulation.show import report, show
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, own_settings
-from workers.cli.files import explaining
 from workers.cli.output import hint, print_json, progress_bar, say
+from workers.command_support.files import explaining
 from workers.infrastructure import logs
 
 _SEED = 20_251_028

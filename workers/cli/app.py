@@ -23,6 +23,7 @@ from store.engines import age
 from workers.cli.commands import COMMANDS
 from workers.cli.journaling import noted
 from workers.cli.output import hint, print_json, progress_bar, say
+from workers.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
 from workers.factory import now, open_store, operator_of, use_patient_secret
 from workers.infrastructure import logs
 from workers.local.site_file import running_site
@@ -39,10 +40,6 @@ READER_GONE = 141
 """128 and SIGPIPE, as for every program in a shell."""
 EVERYTHING = 1 << 62
 """A number that is greater than every number in the store."""
-
-
-class WrongUse(PmpError):
-    """The options do not go together. Nothing was done."""
 
 
 def call(argv: Sequence[str]) -> int:

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import json
-import re
 import shutil
 import sys
-import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, is_dataclass
@@ -18,6 +16,9 @@ from handlers.program.dates import age as age  # noqa: PLC0414 - the commands im
 from handlers.program.dates import counted as counted  # noqa: PLC0414
 from handlers.program.dates import span as span  # noqa: PLC0414
 from store.contract import as_text
+from workers.command_support.terminal import clean as clean  # noqa: PLC0414
+from workers.command_support.terminal import hint as hint  # noqa: PLC0414
+from workers.command_support.terminal import wrap_text
 
 if TYPE_CHECKING:
     from rich.progress import Progress, TaskID
@@ -35,12 +36,6 @@ def moment(text: str) -> str:
     return f"{text[:10]} {text[11:19].rstrip('Z')} UTC" if len(text) > 10 else text
 
 
-def clean(text: object) -> str:
-    """Return text that is safe for a terminal: without the control characters that a message may contain."""
-    plain = str(text).replace("\u00a0", " ").replace("\u2007", " ")  # spaces that keep words together on a page
-    return "".join(sign if sign.isprintable() or sign == "\n" else "�" for sign in plain)
-
-
 def say(line: str = "") -> None:
     """Print a line on standard output."""
     sys.stdout.write(clean(line) + "\n")
@@ -48,14 +43,8 @@ def say(line: str = "") -> None:
 
 def say_folded(line: str, *, indent: str = "", rest: str = "") -> None:
     """Print a line on standard output. Break it between words if the terminal is narrower, and indent the rest."""
-    for part in _wrapped(line, _width(), first=indent, rest=rest or indent or "    "):
+    for part in wrap_text(line, _width(), first=indent, rest=rest or indent or "    "):
         sys.stdout.write(part + "\n")
-
-
-def hint(line: str) -> None:
-    """Print a sentence on standard error, which no program reads."""
-    lines = _wrapped(line, shutil.get_terminal_size().columns) if sys.stderr.isatty() else [clean(line)]
-    sys.stderr.writelines(f"{one}\n" for one in lines)
 
 
 def pointer(line: str) -> None:
@@ -144,7 +133,7 @@ def print_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[obje
     sys.stdout.write(f"{bold}{clean(title)}{plain}\n")
     for row in (columns, *listed):
         for number, line in enumerate(lines):
-            parts = [_wrapped(row[place], width) or [""] for place, width in line]
+            parts = [wrap_text(row[place], width) or [""] for place, width in line]
             for texts in zip_longest(*parts, fillvalue=""):
                 cells = "  ".join(f"{text:<{width}}" for text, (_, width) in zip(texts, line, strict=True))
                 say(("    " if number else "") + cells.rstrip())
@@ -166,13 +155,6 @@ def _lines_of_columns(widths: Sequence[int], screen: int) -> list[list[tuple[int
 
 def _width() -> int:
     return shutil.get_terminal_size().columns if sys.stdout.isatty() else _PIPE_WIDTH
-
-
-def _wrapped(text: str, width: int, *, first: str = "", rest: str = "") -> list[str]:
-    """Break a text between words, but not inside a command in backticks: people copy it."""
-    whole = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), clean(text))
-    lines = textwrap.wrap(whole, width, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
-    return [line.replace("\0", " ") for line in lines]
 
 
 # A progress bar on standard error. It is shown only to a person, and it disappears at the end.

@@ -11,8 +11,9 @@ from store.switching import snapshots
 from tests.helpers import records
 from tests.helpers.fill_imports import Operator
 from tests.portal.in_process import portal_in
-from workers.cli.importing import commands, run, snapshot
-from workers.cli.importing import fills as fill_reader
+from workers.cli.importing import commands, run
+from workers.data_import import fills as fill_reader
+from workers.data_import import snapshot
 from workers.settings import load_settings
 
 

@@ -5,7 +5,7 @@ import pytest
 from messages.sheets.column_map import ColumnMap, column_map_of
 from tests.conformance.switching.test_fills import HEADER, ROW, Switch
 from tests.helpers.records import know_drugs
-from workers.cli.importing.fills import FILLS
+from workers.data_import.fills import FILLS
 
 
 @pytest.fixture

@@ -32,8 +32,8 @@ from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, bring, know_drugs
-from workers.cli.importing.fills import FillReader
-from workers.cli.importing.refused import RefusedRows
+from workers.data_import.fills import FillReader
+from workers.data_import.refused import RefusedRows
 from workers.patient_report.page import report_page
 
 MADE = datetime(2026, 6, 10, 12, tzinfo=UTC)

@@ -8,7 +8,7 @@ from messages.errors import BrokerAway
 from tests.helpers.fill_imports import FIRST, LAST, many, row
 from tests.helpers.records import BENZODIAZEPINE, OPIOID
 from tests.helpers.vendor import rows_in, spreadsheet
-from workers.cli.importing import sent_fills
+from workers.data_import import sent_fills
 
 OTHER_DRUG = {"product_id": BENZODIAZEPINE}
 OTHER_PATIENT = {"patient.last_name": "Cedar"}

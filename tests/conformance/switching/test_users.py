@@ -18,7 +18,7 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import Office
 from tests.helpers.people import own_numbers
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, spreadsheet
-from workers.cli.importing.batches import SheetReader
+from workers.data_import.batches import SheetReader
 
 FORMS = ("CSP.0002016", "2016", "0002016", "csp 2016", "CSP-0002016")
 

@@ -1,1 +1,1 @@
-"""`pmp import`: bring the data of a state's earlier system. Files are read as a stream and sent in batches."""
+"""The `pmp import` commands and their output. The logic is in ``workers.data_import``."""

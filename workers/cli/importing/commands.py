@@ -16,16 +16,32 @@ from messages.sheets import tables
 from messages.sheets.cells import Calendar
 from messages.sheets.sheet import Sheet
 from workers.cli.app import AsJson, Seconds, Why, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID
-from workers.cli.importing.batches import SheetReader, load_column_map
-from workers.cli.importing.fills import FILLS, FillReader, moment_of
 from workers.cli.importing.run import Options, run_import, start_of
-from workers.cli.importing.sending import ask
-from workers.cli.importing.snapshot import CompleteFor, ConfirmWithdrawal, Snapshot, period_of
 from workers.cli.output import print_json, say
 from workers.client import Publisher
+from workers.command_support.files import APP_ID
+from workers.data_import.batches import SheetReader, load_column_map
+from workers.data_import.fills import FILLS, FillReader, moment_of
+from workers.data_import.missing_fills import MISSING_PERCENT_MAX
+from workers.data_import.sending import ask
+from workers.data_import.snapshot import Snapshot, period_of
 from workers.factory import now
 from workers.settings import Settings
+
+CompleteFor = Annotated[
+    str | None,
+    Parameter(
+        help="The extract has every fill of these days, like 2021-01-01..2026-01-31. "
+        "Withdraw the fills of older extracts that it lacks. This needs --extracted-at."
+    ),
+]
+ConfirmWithdrawal = Annotated[
+    int | None,
+    Parameter(
+        help=f"How many fills to withdraw. This is required if the extract lacks over {MISSING_PERCENT_MAX}% of the period's "
+        "imported fills, or has a gap in a month or a pharmacy."
+    ),
+]
 
 app = App(
     name="import", help="Bring the data of an earlier system. Exit code 1: rows were refused, or a withdrawal stopped."

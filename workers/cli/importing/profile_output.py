@@ -9,8 +9,8 @@ from itertools import groupby
 from math import ceil
 from typing import Final
 
-from workers.cli.importing.profile import Amount, FillSummary, Summary
 from workers.cli.output import counted, print_table, say, say_folded
+from workers.data_import.profile import Amount, FillSummary, Summary
 
 _BAR_WIDTH: Final = 30
 

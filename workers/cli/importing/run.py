@@ -16,16 +16,16 @@ from pydantic import ValidationError
 
 from messages.import_ import ImportedRows, ImportStarted
 from workers.cli.app import AT_FAULT, GOOD, AsJson, Seconds, Why, WrongUse, broker_url, decision
-from workers.cli.files import APP_ID, refuse_unreadable
-from workers.cli.importing.batches import ReadBatch, Survey
-from workers.cli.importing.profile import Profile
 from workers.cli.importing.profile_output import print_profile
-from workers.cli.importing.refused import RefusedRows, WarnedRows
-from workers.cli.importing.sending import BatchSender
-from workers.cli.importing.snapshot import Snapshot
-from workers.cli.importing.stops import Stop, stops_of
 from workers.cli.output import hint, print_json, progress_bar, say
 from workers.client import Publisher
+from workers.command_support.files import APP_ID, refuse_unreadable
+from workers.data_import.batches import ReadBatch, Survey
+from workers.data_import.profile import Profile
+from workers.data_import.refused import RefusedRows, WarnedRows
+from workers.data_import.sending import BatchSender
+from workers.data_import.snapshot import Snapshot
+from workers.data_import.stops import Stop, stops_of
 from workers.settings import Settings
 
 _PROGRESS_SECONDS: Final = 30.0

@@ -13,10 +13,10 @@ from messages.errors import Permanent
 from messages.list import ListedRegistration, ListPage, ListRequested
 from messages.message import Message, normalise_address
 from workers.cli.app import AT_FAULT, GOOD, AsJson, Why, WrongUse, broker_url, decision, site_settings
-from workers.cli.files import APP_ID
 from workers.cli.output import print_json, say_folded
 from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher
+from workers.command_support.files import APP_ID
 from workers.history_client import NotAnswered, ask_privately
 from workers.settings import Settings
 

@@ -14,9 +14,9 @@ from messages.errors import Invalid, Malformed
 from notifier.delivery_reports import failures_in, files_in
 from notifier.mailboxes import Mailbox, open_mailbox
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID, explaining
 from workers.cli.output import hint, print_json, say
 from workers.client import Publisher
+from workers.command_support.files import APP_ID, explaining
 
 _COUNTED = {
     "published": "Bounces published",

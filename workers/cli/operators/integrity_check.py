@@ -27,9 +27,9 @@ from workers.cli.app import (
     site_settings,
     store_of_any_age,
 )
-from workers.cli.files import refuse_unwritable
 from workers.cli.operators.status import queues_of, show_reconciliation
 from workers.cli.output import counted, hint, print_json, progress_bar, say, say_folded
+from workers.command_support.files import refuse_unwritable
 from workers.factory import now
 from workers.operator_tools import key_uses
 from workers.settings import Settings

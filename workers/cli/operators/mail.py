@@ -23,10 +23,10 @@ from store.contract import as_text
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
 from workers.cli.app import AsJson, WrongUse, existing_store, site_settings
-from workers.cli.files import writing
 from workers.cli.operators.bounces import bounce
 from workers.cli.operators.suppressed_addresses import restore, stopped
 from workers.cli.output import hint, moment, print_json, print_list, say
+from workers.command_support.files import writing
 from workers.factory import now, renderer_of, transport_of
 
 app = App(name="mail", help="Read the e-mails in the mail folder. Preview every notice.")

@@ -23,8 +23,8 @@ from messages.files.table_files import HIDDEN_TABLE, open_table, parts_of
 from messages.files.tables import NoHeader
 from messages.tls import client_context, why_untrusted
 from store.dispensing.drugs import Composition
-from workers.cli.files import naming, read, reading
 from workers.cli.output import Bar, hint, print_json, progress_bar, say
+from workers.command_support.files import naming, read, reading
 from workers.settings.verified_tls import refuse_unverified_address
 
 LIMITS: Final = ArchiveLimits(bytes_max=400 * 1024 * 1024)

@@ -19,8 +19,8 @@ from messages.errors import Invalid
 from store.contract import Row, Store, Transaction
 from store.switching.exports import Query
 from workers.cli.app import AsJson, Why, WrongUse, day_of, decision, site_settings, store_to_change
-from workers.cli.files import refuse_unwritable, writing
 from workers.cli.output import counted, hint, print_json, progress_bar, say
+from workers.command_support.files import refuse_unwritable, writing
 
 What = Literal["dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups"]
 

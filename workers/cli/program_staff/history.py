@@ -20,10 +20,10 @@ from messages.card import CardChecked
 from messages.history import Animal, Criteria, HistoryActivityRequested, HistoryCopyRequested, IdentityDocument, Period
 from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
 from workers.cli.app import AT_FAULT, DAY, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID, read, refuse_unwritable, writing
 from workers.cli.output import counted, hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher
+from workers.command_support.files import APP_ID, read, refuse_unwritable, writing
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
 from workers.patient_report.fills import amount, dose, drug_name, has_days, has_end

@@ -38,10 +38,10 @@ from workers.cli.app import (
     existing_store,
     site_settings,
 )
-from workers.cli.files import APP_ID
 from workers.cli.output import age, print_json, print_list, print_table, say, say_folded
 from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher
+from workers.command_support.files import APP_ID
 from workers.factory import now, programme_of
 from workers.patient_report.side_by_side import side_by_side
 

@@ -19,10 +19,10 @@ from messages.message import Message, kinds
 from messages.samples import sample_of
 from workers.broker.topology import INBOUND
 from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID, naming, read, telling_of_silence
 from workers.cli.output import hint, print_json, print_list, print_table, say, say_folded
 from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher, new_message_id
+from workers.command_support.files import APP_ID, naming, read, telling_of_silence
 from workers.web import specifications
 
 app = App(name="kinds", help="List the kinds of messages. Show what one must contain, and what is answered.")

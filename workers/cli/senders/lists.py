@@ -16,10 +16,10 @@ from messages.dispensation import DispensationListRequested
 from messages.list import PUBLIC_LISTS, LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
 from messages.lists.today import TodayRow
 from workers.cli.app import AT_FAULT, GOOD, AsJson, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID
 from workers.cli.output import hint, moment, print_json, print_list, print_table
 from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher
+from workers.command_support.files import APP_ID
 from workers.history_client import NotAnswered, ask_privately
 from workers.patient_report.wording import inline
 from workers.patient_report.wording import readable as readable_name

@@ -18,11 +18,11 @@ from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import ASAP, Envelope
 from messages.errors import PmpError
 from workers.cli.app import AT_FAULT, GOOD, AsJson, MessageId, Seconds, WrongUse, broker_url, site_settings
-from workers.cli.files import APP_ID, ask_about, explaining, naming, packed, refuse_unreadable
 from workers.cli.output import hint, print_json, progress_bar
 from workers.cli.program_staff.submissions import Report, show_answer, show_report
 from workers.cli.senders.watch import send_new_files
 from workers.client import Publisher, new_message_id
+from workers.command_support.files import APP_ID, ask_about, explaining, naming, packed, refuse_unreadable
 from workers.factory import now
 
 

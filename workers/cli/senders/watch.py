@@ -11,7 +11,6 @@ from pathlib import Path
 from messages.answer import Answer
 from messages.errors import BrokerAway, Malformed
 from messages.files.uploads import message_id_of
-from workers.cli.files import ask_about, packed
 from workers.cli.output import hint, say
 from workers.cli.program_staff.submissions import show_answer
 from workers.cli.senders.watched_folder import (
@@ -23,6 +22,7 @@ from workers.cli.senders.watched_folder import (
     write_report,
 )
 from workers.client import Publisher
+from workers.command_support.files import ask_about, packed
 
 _LOOK_SECONDS = 2.0
 _STATE = "CT"

@@ -24,10 +24,10 @@ from tests.unit.workers.cli.filled_store import SAMPLES, Pmp
 from workers._legacy import read_unpacked
 from workers.broker.channel import PublishingChannel
 from workers.cli import main
-from workers.cli.files import Body, packed
 from workers.cli.program_staff.history import write_page
 from workers.cli.program_staff.submissions import show_answer
 from workers.client import Publisher
+from workers.command_support.files import Body, packed
 
 SAMPLE = SAMPLES / "accepted.clean.version-5.0.dat"
 MOST = 1024 * 1024
@@ -259,7 +259,7 @@ def test_a_late_answer_is_announced(site, pmp, monkeypatch, command, silent_seco
         return Answer(status="accepted", message_id=message_id, kind=kind, result=report("accepted"))
 
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
-    monkeypatch.setattr("workers.cli.files._SILENT_SECONDS", silent_seconds)
+    monkeypatch.setattr("workers.command_support.files._SILENT_SECONDS", silent_seconds)
     monkeypatch.setattr(EndsAfter, "ask_body", late)
     for module in ("submit", "kinds"):
         monkeypatch.setattr(f"workers.cli.{module}.Publisher", EndsAfter)

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from workers.cli.app import _app
-from workers.cli.files import refuse_unwritable
 from workers.client import Publisher
+from workers.command_support.files import refuse_unwritable
 
 PATIENT = "--last Example --first Robin --born 1980-01-31 --as doctor"
 COPY = f"history copy {PATIENT} --document-kind passport"

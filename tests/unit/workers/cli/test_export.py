@@ -21,9 +21,9 @@ from tests.helpers.records import bring, know_drugs, record
 from tests.helpers.site import Counted
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, spreadsheet
 from workers.cli.app import WrongUse
-from workers.cli.importing.batches import SheetReader
-from workers.cli.importing.fills import FillReader
 from workers.cli.program_staff import export as command
+from workers.data_import.batches import SheetReader
+from workers.data_import.fills import FillReader
 from workers.factory import open_store, use_patient_secret
 from workers.settings import load_settings
 

@@ -26,10 +26,11 @@ from tests.helpers.records import OPIOID, know_drugs
 from tests.helpers.vendor import PHARMACY, account, rows_in, spreadsheet
 from tests.unit.workers.cli.test_importing import state  # noqa: F401 - a fixture
 from workers.cli.app import WrongUse
-from workers.cli.importing import batches, commands, profile, run
-from workers.cli.importing.batches import SheetReader
-from workers.cli.importing.fills import FillReader
+from workers.cli.importing import commands, run
 from workers.cli.importing.run import Options
+from workers.data_import import batches, profile
+from workers.data_import.batches import SheetReader
+from workers.data_import.fills import FillReader
 
 DATES = ("written_on", "filled_on", "patient.date_of_birth")
 OWNERS = ("Quillfeather", "Marsh", "Tolliver")

@@ -27,8 +27,8 @@ from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, s
 from tests.portal.in_process import DirectPublisher, Portal, portal_in
 from tests.portal.test_signing_in import key_of, publish
 from workers.cli.importing import commands, run
-from workers.cli.importing.batches import SheetReader, load_column_map
 from workers.cli.importing.run import Options
+from workers.data_import.batches import SheetReader, load_column_map
 from workers.portal.routing import sent_kinds
 from workers.portal.sending import Refused
 from workers.settings import load_settings

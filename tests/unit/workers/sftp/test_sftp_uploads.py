@@ -18,7 +18,7 @@ from structlog.testing import capture_logs
 from messages.codec import Limits
 from messages.errors import BrokerAway, Malformed, Misconfigured, NotAuthorised
 from messages.files.uploads import message_id_of
-from workers.cli.files import packed
+from workers.command_support.files import packed
 from workers.settings import load_settings
 from workers.settings.descriptions import shown
 from workers.sftp.folder import Intake

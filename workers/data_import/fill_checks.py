@@ -19,8 +19,8 @@ from messages.errors import FieldFault
 from messages.fill_columns import COLUMNS, FIELDS, INGREDIENTS
 from messages.import_ import ImportFills
 from messages.record_layout import JSON_NAMES
-from workers.cli.importing.batches import Origin, ReadBatch
-from workers.cli.importing.profile import EMPTY, UNDERSTOOD, UNUSABLE
+from workers.data_import.batches import Origin, ReadBatch
+from workers.data_import.profile import EMPTY, UNDERSTOOD, UNUSABLE
 
 _REMARKS: Final = frozenset(
     "R02.length R07.age R08.refills R09.hyphens R10.ingredients R12.year R15 R16 R24.pairs R26.human".split()

@@ -10,9 +10,9 @@ from messages.codec import encode
 from messages.errors import Invalid, NotAuthorised
 from messages.import_ import Batch, ImportedRows, ImportFills, ImportStarted, StartedImport
 from messages.message import Message
-from workers.cli.files import telling_of_silence
-from workers.cli.importing.sent_fills import SentFills
 from workers.client import Publisher, new_message_id
+from workers.command_support.files import telling_of_silence
+from workers.data_import.sent_fills import SentFills
 
 _NEEDS_RIGHT = (
     'This broker user may not import. Add "import.*" to its kinds in PMP_PUBLISHERS: "*" does not include it.'

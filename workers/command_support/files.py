@@ -16,8 +16,8 @@ from messages.codec import Limits
 from messages.envelope import ASAP
 from messages.errors import Invalid, Malformed, Permanent
 from messages.files.packing import wire_form
-from workers.cli.output import hint
 from workers.client import Publisher
+from workers.command_support.terminal import hint
 
 APP_ID = "pmp-cli"
 _ASAP_KIND = "dispensation.file_submitted"

@@ -7,9 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from pathlib import Path
-from typing import Annotated, Final
-
-from cyclopts import Parameter
+from typing import Final
 
 from messages.import_ import (
     WITHDRAWALS_MAX,
@@ -19,29 +17,14 @@ from messages.import_ import (
     ImportWithdrawal,
     WithdrawnFills,
 )
-from workers.cli.app import WrongUse
-from workers.cli.files import reading
-from workers.cli.importing.batches import OWN_COLUMNS
-from workers.cli.importing.missing_fills import MISSING_PERCENT_MAX, MissingFills, exceeds_threshold
-from workers.cli.importing.sending import BatchSender, ask
-from workers.cli.output import hint
+from workers.command_support.errors import WrongUse
+from workers.command_support.files import reading
+from workers.command_support.terminal import hint
+from workers.data_import.batches import OWN_COLUMNS
+from workers.data_import.missing_fills import MISSING_PERCENT_MAX, MissingFills, exceeds_threshold
+from workers.data_import.sending import BatchSender, ask
 
 _HEADER_BYTES: Final = 200
-
-CompleteFor = Annotated[
-    str | None,
-    Parameter(
-        help="The extract has every fill of these days, like 2021-01-01..2026-01-31. "
-        "Withdraw the fills of older extracts that it lacks. This needs --extracted-at."
-    ),
-]
-ConfirmWithdrawal = Annotated[
-    int | None,
-    Parameter(
-        help=f"How many fills to withdraw. This is required if the extract lacks over {MISSING_PERCENT_MAX}% of the period's "
-        "imported fills, or has a gap in a month or a pharmacy."
-    ),
-]
 
 
 @dataclass(slots=True)

@@ -14,7 +14,7 @@ from messages.asap.values import Record
 from messages.errors import FieldFault
 from messages.fill_columns import INGREDIENTS
 from messages.import_ import ImportedRows, RefusedRow
-from workers.cli.importing.batches import Origin, ReadBatch, Survey
+from workers.data_import.batches import Origin, ReadBatch, Survey
 
 UNDERSTOOD, EMPTY, UNUSABLE = _VERDICTS = "understood", "empty", "unusable"
 """What a cell can be. A fault whose code is none of these makes its cell unusable, unless that is empty."""

@@ -9,8 +9,8 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from messages.files.formulas import escaped, unescaped
-from workers.cli.files import explaining, writing
-from workers.cli.importing.batches import OWN_COLUMNS, Origin, ReadBatch
+from workers.command_support.files import explaining, writing
+from workers.data_import.batches import OWN_COLUMNS, Origin, ReadBatch
 
 
 class RefusedRows:

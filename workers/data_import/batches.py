@@ -24,8 +24,8 @@ from messages.import_ import Batch
 from messages.sheets.cells import Calendar, has_day_first
 from messages.sheets.column_map import ColumnMap, column_map_of
 from messages.sheets.sheet import Column, RowReader, Sheet
-from workers.cli.files import naming, read, reading
-from workers.cli.output import hint
+from workers.command_support.files import naming, read, reading
+from workers.command_support.terminal import hint
 
 LIMITS: Final = ArchiveLimits(64 * 1024**3)
 """Six years of a large state's fills. Nothing is held in memory."""

@@ -30,8 +30,8 @@ from messages.sheets.column_map import ColumnMap
 from messages.sheets.sheet import Column, Sheet
 from messages.values.amounts import plain_amount, shows_decimal_commas
 from messages.values.identifiers import FIRST_YEAR
-from workers.cli.files import naming, reading
-from workers.cli.importing.batches import (
+from workers.command_support.files import naming, reading
+from workers.data_import.batches import (
     BATCH_BYTES,
     LIMITS,
     NOT_WHOLE,
@@ -43,8 +43,8 @@ from workers.cli.importing.batches import (
     cell_reader,
     sample_of,
 )
-from workers.cli.importing.fill_checks import checked
-from workers.cli.importing.transaction_times import date_transaction
+from workers.data_import.fill_checks import checked
+from workers.data_import.transaction_times import date_transaction
 from workers.factory import now
 
 _BATCH_ROWS: Final = 2500

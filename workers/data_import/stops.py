@@ -14,9 +14,9 @@ from messages.asap.values import Record
 from messages.fill_columns import FIELDS, INGREDIENTS
 from messages.sheets.cells import Calendar
 from messages.sheets.sheet import Column
-from workers.cli.app import WrongUse
-from workers.cli.importing.batches import Survey
-from workers.cli.importing.profile import UNDERSTOOD, Profile, is_for_animal, patient_of, verdict_of
+from workers.command_support.errors import WrongUse
+from workers.data_import.batches import Survey
+from workers.data_import.profile import UNDERSTOOD, Profile, is_for_animal, patient_of, verdict_of
 
 _ROWS_MIN: Final = 2
 """One row is no pattern."""

@@ -1,0 +1,9 @@
+"""The error for a command that was called with invalid options."""
+
+from __future__ import annotations
+
+from messages.errors import PmpError
+
+
+class WrongUse(PmpError):
+    """The options do not go together. Nothing was done."""

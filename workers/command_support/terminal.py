@@ -1,0 +1,27 @@
+"""Make text safe for a terminal, wrap it, and print notices on standard error."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import sys
+import textwrap
+
+
+def clean(text: object) -> str:
+    """Return text that is safe for a terminal: without the control characters that a message may contain."""
+    plain = str(text).replace("\u00a0", " ").replace("\u2007", " ")  # spaces that keep words together on a page
+    return "".join(sign if sign.isprintable() or sign == "\n" else "�" for sign in plain)
+
+
+def hint(line: str) -> None:
+    """Print a sentence on standard error, which no program reads."""
+    lines = wrap_text(line, shutil.get_terminal_size().columns) if sys.stderr.isatty() else [clean(line)]
+    sys.stderr.writelines(f"{wrapped_line}\n" for wrapped_line in lines)
+
+
+def wrap_text(text: str, width: int, *, first: str = "", rest: str = "") -> list[str]:
+    """Break a text between words, but not inside a command in backticks: people copy it."""
+    whole = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), clean(text))
+    lines = textwrap.wrap(whole, width, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
+    return [line.replace("\0", " ") for line in lines]
