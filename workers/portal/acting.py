@@ -1,4 +1,7 @@
-"""Name the person who acts. The workers believe the portal about this, so it comes from the session and from nowhere else."""
+"""Fill in the acting user of a message. The workers trust the portal about this, so it comes only from the session.
+
+The ``acted_by`` of a message class maps each field that can name the acting user to the group that the user must belong to.
+"""
 
 from __future__ import annotations
 
@@ -38,19 +41,25 @@ def with_acting_person(
         return dict(fields)
     if user is None:
         raise NotAllowed
-    fitting = [name for name in ([acting] if acting else model.acted_by) if _value(model, name, user)]
-    if not fitting:
+    candidate_fields = [acting] if acting else model.acted_by
+    usable_fields = [name for name in candidate_fields if _identify_user(model, name, user)]
+    if not usable_fields:
         raise NotAllowed
-    preferred = "administrators" if is_staff else "applicants" if user.holder == "applicant" else "account_holders"
-    name = next((one for one in fitting if model.acted_by[one] == preferred), fitting[0])
-    if "by" in model.model_fields:  # the other field names whom it is about
-        return {**fields, "by": name, name: _value(model, name, user)}
+    if is_staff:
+        preferred_group = "administrators"
+    elif user.holder == "applicant":
+        preferred_group = "applicants"
+    else:
+        preferred_group = "account_holders"
+    name = next((field for field in usable_fields if model.acted_by[field] == preferred_group), usable_fields[0])
+    if "by" in model.model_fields:  # "by" says which field is the actor; the other one is the subject
+        return {**fields, "by": name, name: _identify_user(model, name, user)}
     optional = {key for key in model.acted_by if not model.model_fields[key].is_required()}
     others = {key: value for key, value in fields.items() if key not in optional}
-    return others | {name: _value(model, name, user)}
+    return others | {name: _identify_user(model, name, user)}
 
 
-def _value(model: type[Message], name: str, user: SignedIn) -> str | None:
+def _identify_user(model: type[Message], name: str, user: SignedIn) -> str | None:
     """Return how this field names the user. None if it cannot."""
     if model.acted_by[name] == "administrators" and STAFF.isdisjoint(user.rights):
         return None
@@ -63,4 +72,4 @@ def _value(model: type[Message], name: str, user: SignedIn) -> str | None:
 def _is_address(model: type[Message], name: str) -> bool:
     """Tell an e-mail address from an id, which has a pattern."""
     schema = model.model_json_schema()["properties"][name]
-    return not any("pattern" in one for one in schema.get("anyOf", [schema]))
+    return not any("pattern" in variant for variant in schema.get("anyOf", [schema]))

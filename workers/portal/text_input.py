@@ -7,7 +7,9 @@ import unicodedata
 from calendar import month_name
 from typing import Final
 
-_MONTHS: Final = {name.casefold()[:size]: no for no, name in enumerate(month_name) if name for size in (3, 4, 9)}
+_MONTHS: Final = {
+    name.casefold()[:size]: number for number, name in enumerate(month_name) if name for size in (3, 4, 9)
+}
 _DATE_CHARS_MAX: Final = 40
 """The longest date, "September 30th, 1986", has half as many."""
 _DATE_FORMS: Final = (
@@ -28,9 +30,10 @@ def date_parts(text: str) -> tuple[int, int, int] | None:
     """
     if len(text) > _DATE_CHARS_MAX:
         return None
-    words = " ".join(map("".join, _DATE_WORD.findall(unicodedata.normalize("NFKC", text).casefold())))
-    for form in _DATE_FORMS:
-        if parts := form.fullmatch(words):
+    normalized = unicodedata.normalize("NFKC", text).casefold()
+    words = " ".join(map("".join, _DATE_WORD.findall(normalized)))  # "April 28th, 1986" becomes "april 28 1986"
+    for pattern in _DATE_FORMS:
+        if parts := pattern.fullmatch(words):
             month = int(parts["month"]) if parts["month"].isdigit() else _MONTHS.get(parts["month"])
             return None if month is None else (int(parts["year"]), month, int(parts["day"]))
     return None
@@ -41,12 +44,12 @@ def addresses_in(text: str) -> list[str]:
 
     Only words before an address in brackets are a name. Others stay, so that a mistyped address is refused and not dropped.
     """
-    found: list[str] = []
+    addresses: list[str] = []
     after_last_address = 0
     for bracket, word in _ADDRESS_WORD.findall(text):
         if "@" in word and bracket:
-            del found[after_last_address:]
-        found.append(word.removeprefix("mailto:").rstrip("."))
+            del addresses[after_last_address:]
+        addresses.append(word.removeprefix("mailto:").rstrip("."))
         if "@" in word:
-            after_last_address = len(found)
-    return list(dict.fromkeys(found))
+            after_last_address = len(addresses)
+    return list(dict.fromkeys(addresses))

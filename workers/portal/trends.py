@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from messages.lists.figures import ListedMeasure, ListedQuarter
 
-_STEP: Final = 36
-_TOP: Final = 6
-_ZERO: Final = 66
+_QUARTER_WIDTH: Final = 36
+_TOP_Y: Final = 6
+_ZERO_Y: Final = 66
 """In the units of the chart's viewBox. Each scale begins at zero, so that a small change looks small."""
 
 
@@ -36,16 +36,16 @@ class Trend(NamedTuple):
 def trend_of(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Trend:
     """Return the chart of a measure for all patients."""
     cells = [(quarter.all or {}).get(measure.name) for quarter in quarters]
-    values = [_value(cell) for cell in cells]
+    values = [_parse_number(cell) for cell in cells]
     top = Decimal(100) if measure.unit == "percent" else max(filter(None, values), default=Decimal(1))
     points = [
         Point(
             quarter.quarter,
             figure_text(cell, measure),
-            _STEP // 2 + place * _STEP,
-            None if value is None else round(_ZERO - float(value / top) * (_ZERO - _TOP), 1),
+            _QUARTER_WIDTH // 2 + index * _QUARTER_WIDTH,
+            None if value is None else round(_ZERO_Y - float(value / top) * (_ZERO_Y - _TOP_Y), 1),
         )
-        for place, (quarter, cell, value) in enumerate(zip(quarters, cells, values, strict=True))
+        for index, (quarter, cell, value) in enumerate(zip(quarters, cells, values, strict=True))
     ]
     lines = [(start, end) for start, end in pairwise(points) if start.y is not None and end.y is not None]
     return Trend(measure, figure_text(str(top), measure), points, lines)
@@ -53,11 +53,11 @@ def trend_of(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Trend
 
 def figure_text(cell: str | None, measure: ListedMeasure) -> str:
     """Return a cell as people read it: "7,725", "87.5%", "Hidden" or "No figure"."""
-    value = _value(cell)
+    value = _parse_number(cell)
     if value is None:
         return (cell or "no figure").capitalize()
     return f"{value:,}{'%' if measure.unit == 'percent' else ''}"
 
 
-def _value(cell: str | None) -> Decimal | None:
+def _parse_number(cell: str | None) -> Decimal | None:
     return Decimal(cell) if cell and cell[0].isdigit() else None

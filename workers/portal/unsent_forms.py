@@ -14,20 +14,20 @@ from workers.portal.session_cache import Shelf
 
 async def keep(visit: Visit, reader: str) -> bool:
     """Keep the posted form without passwords and files. ``reader`` is a ``Visit.identity``. Return whether it is kept."""
-    texts = json.dumps(visit.posted.without_secrets("_token", "_unsent")).encode()
-    return await _shelf(visit, reader).put(visit.posted.get("_id"), texts, is_of_user=reader != VISITOR)
+    fields_json = json.dumps(visit.posted.without_secrets("_token", "_unsent")).encode()
+    return await _open_form_cache(visit, reader).put(visit.posted.get("_id"), fields_json, is_of_user=reader != VISITOR)
 
 
 async def find(visit: Visit) -> Posted:
     """Return the form that waits for this user at this address, or an empty one."""
-    texts = await _shelf(visit, visit.identity).oldest()
-    return Posted(ImmutableMultiDict([(name, value) for name, value in json.loads(texts or b"[]")]))
+    fields_json = await _open_form_cache(visit, visit.identity).oldest()
+    return Posted(ImmutableMultiDict([(name, value) for name, value in json.loads(fields_json or b"[]")]))
 
 
 async def forget(visit: Visit) -> None:
     """Remove ``visit.unsent``, because the user has it back."""
-    await _shelf(visit, visit.identity).remove(visit.unsent.get("_id"))
+    await _open_form_cache(visit, visit.identity).remove(visit.unsent.get("_id"))
 
 
-def _shelf(visit: Visit, reader: str) -> Shelf:
+def _open_form_cache(visit: Visit, reader: str) -> Shelf:
     return Shelf(visit.site, visit.browser, f"unsent {reader} {address_of(visit)}")
