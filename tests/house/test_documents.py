@@ -225,7 +225,7 @@ def test_the_architecture_leads_to_every_feature() -> None:
     assert {f"handlers/{path.parent.name}/" for path in ROOT.glob("handlers/*/__init__.py")} <= paths
     features = text.partition("## Features")[2]
     assert set(re.findall(r"`(\w+)\.\*`", features)) == {kind.partition(".")[0] for kind in kinds()}
-    assert set(re.findall(r"`(\w+\.py)`", features)) <= {path.name for path in ROOT.glob("workers/portal/pages/*.py")}
+    assert set(re.findall(r"`(\w+\.py)`", features)) <= {path.name for path in ROOT.glob("workers/portal/pages/*/*.py")}
     scripts = "".join(script for _, script in migrations("sqlite"))
     assert set(re.findall(r"`(\w+)`", features)) <= set(re.findall(r"(?:CREATE TABLE|RENAME TO) (\w+)", scripts))
 

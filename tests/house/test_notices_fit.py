@@ -280,7 +280,7 @@ async def _new_contact(bench: Bench) -> None:
     content = file("FORM", dispensing("1"))
     from_form = DispensationFileUploaded(contact="jo@example.org", content=content, is_from_form=True)
     assert isinstance(await bench.send(from_form, sender="gateway"), Done)
-    assert isinstance(await register(bench, further_contacts=()), Done)
+    assert isinstance(await register(bench, further_contacts=("jo@example.org", "kim@example.org")), Done)
     for address in ("files@example.org", None):
         assert isinstance(await bench.send(DispenserSenderContactSet(sender="gateway", contact_email=address)), Done)
 

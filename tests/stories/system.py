@@ -20,6 +20,7 @@ from handlers.secrets.links import with_links_opened
 from messages.codec import Limits
 from store.contract import Store, as_text
 from store.messaging.recipients import RecipientRules
+from store.operations import audit, unprocessed
 from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.looking import connections_kept
 from tests.helpers.mail_sink import MailSink
@@ -108,6 +109,13 @@ class RunningSystem:
                 assert machine_time.monotonic() < deadline, f"still on its way: {self._on_its_way()}"
                 await asyncio.sleep(0.01)
 
+    async def queues_are_read_to_today(self) -> None:
+        """Wait until the workers have noticed the new day. Until then, a submission might still be waiting in RabbitMQ."""
+        midnight = self.programme.policy.day_begins(self.today)
+        async with asyncio.timeout(60):
+            while not await self.store.read(lambda tx: unprocessed.is_processed_to(tx, midnight)):
+                await asyncio.sleep(0.05)
+
     def _on_its_way(self) -> Sequence[object]:
         return self.site.counted.rows(
             "SELECT name, state, reply FROM outbox WHERE state IN ('due', 'claimed', 'handed_over')"
@@ -163,6 +171,7 @@ async def run_system(
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(factory.open_store(settings))
         await store.migrate()
+        await store.write(lambda tx: audit.begin_key(tx, now=clock(), keys=settings.keys_of_audit()))
         threads = stack.enter_context(ThreadPoolExecutor(2))
         watchdog = stack.enter_context(Watchdog(settings.handler_seconds))
         private_answers = PrivateAnswers(site.amqp_url)

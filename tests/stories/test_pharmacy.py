@@ -203,6 +203,7 @@ async def falls_silent(system: RunningSystem) -> None:
         for mail in mails:
             assert "Action needed: no report for March 10 – Example Pharmacy" in mail.subject
             assert "2026-03-11" in mail.text or "Wednesday, March 11, 2026" in mail.text
+    await system.queues_are_read_to_today()
     assert await own_list(system, "missing_days", "missing_from") == ["2026-03-10"]
 
 
@@ -244,5 +245,6 @@ async def another_gateway_sends_for_it(system: RunningSystem) -> None:
     await system.reads_one(OWNER, "Action needed: no report")
     assert (await system.senders[GATEWAY].does(DispensationRecordSubmitted, **alone))["verdict"] == "stored"
     await system.day_comes(date(2026, 3, 24))
-    assert await system.reads(OWNER) == []
+    # The record was filled on March 19, so the two overdue days before it are still missing.
+    await system.reads_one(OWNER, "Action needed: nothing reported for March 17 to March 18")
     assert stored(system) == before + 1

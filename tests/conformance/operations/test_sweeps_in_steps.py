@@ -60,7 +60,7 @@ async def sent(store):
 async def with_crashes(store):
     """Each process ends after one commit more than the last, so each step is repeated and each boundary is a crash."""
     for sweep in without_cleanups():
-        for commits in range(10):
+        for commits in range(USERS):
             with suppress(ProcessEnded):
                 dying = FaultyStore(store, [*[None] * commits, Fault(ProcessEnded(), committed=True)])
                 await scheduler(dying).run_sweep(sweep, TODAY)

@@ -89,7 +89,7 @@ def test_every_statement_is_used() -> None:
     named = {name for name in statements("sqlite") if not name.startswith(("every.", "count."))}
     # A list in ``handlers/lists`` reads the statement with the name of its function.
     unused = {name for name in named if f'"{name}"' not in code and f"def {name.removeprefix('lists.')}(" not in code}
-    assert not unused
+    assert unused == {"alerts.raise_clinical"}  # Released writes stay, because the audit trail records their names.
 
 
 def _python_files(package: str) -> list[resources.abc.Traversable]:

@@ -49,7 +49,7 @@ def test_rule_47_submissions_are_listed_the_newest_first(pmp: Pmp) -> None:
     rows = json.loads(pmp("submissions", "list", "--json")[1])
     assert [(row["no"], row["sender"], row["status"], row["open_errors"]) for row in rows] == [
         (3, "third", "partly_accepted", 0),
-        (2, "other", "refused", 0),
+        (2, "other", "refused", 1),  # A file that failed completely is one open error.
         (1, "gateway", "partly_accepted", 1),
     ]
     for argv in (["--sender", "gateway"], ["--status", "partly_accepted", "--before", "3"], ["--before", "2"]):

@@ -187,6 +187,7 @@ LEFT_OUT = {
     "patient.animal_name patient.zip",
     "the guide has no element, and the NDC tells it": "fills.schedule fills.drug_class",
     "the text has it": "cautions.code facts.code",
+    "it only decides which day the text about a late pharmacy names": "pharmacies.resumed_to",
     "the drug names it, unless it is a mixture": "fills.daily_doses.ingredient",
     "the client knows when it asked": "made_at",
     "numbers only link resources": "patient.identities.no fills.no prescribers.no pharmacies.no",
