@@ -16,6 +16,8 @@ from pathlib import Path
 from typing import Any
 
 import structlog
+from workers.scheduling.projection import TreatmentsProjection
+from workers.scheduling.scheduler import Scheduler
 
 from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
@@ -29,8 +31,6 @@ from tests.helpers import people
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
 from workers.factory import open_store, use_patient_secret
-from workers.scheduler.projection import TreatmentsProjection
-from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 
 _MESSAGE_TYPES = {
