@@ -1,6 +1,6 @@
 """Play a year through the handlers and the projection: ``python -P bench/warnings/play.py YEAR.json SEEN.json``.
 
-This file also runs on the code of another version, so it uses only names that 0.4.0 has. It never learns the truth.
+This file also runs on the code of another version, so it uses only names that 0.5.0 has. It never learns the truth.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from workers.scheduling.projection import TreatmentsProjection
 
 from handlers.outcomes import Done
 from messages.dispensation import DispensationRecordsSubmitted
-from messages.dispenser import DispenserRegistered
+from messages.dispenser import DispenserExemptionDeclared, DispenserRegistered
 from store.reviews import alerts
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
@@ -44,6 +44,7 @@ async def _play(year: dict[str, Any]) -> dict[str, Any]:
         office = Office(store, replace(OFFICE, policy=type(OFFICE.policy)(**_THRESHOLDS)), _noon(min(year["records"])))
         for dispenser in year["dispensers"]:
             await _send(office, DispenserRegistered.model_validate_json(json.dumps(dispenser)))
+            await _excuse_quiet_days(office, dispenser["dea"], min(year["records"]), year["today"])
         for day, records in sorted(year["records"].items()):
             office.now = _noon(day)
             for start in range(0, len(records), _RECORDS_MAX):
@@ -55,6 +56,16 @@ async def _play(year: dict[str, Any]) -> dict[str, Any]:
             pass
         answers = [await _ask(office, no, forms) for no, forms in enumerate(year["searches"])]
         return {"answers": answers, "alerts": await _alerts(office)}
+
+
+async def _excuse_quiet_days(office: Office, dea: str, first_day: str, last_day: str) -> None:
+    """Keep a pharmacy's days without a fill from becoming reporting gaps, as its zero reports would.
+
+    The year has only a sample of each pharmacy's patients. One temporary closing replaces thousands of zero reports, and
+    does not mark any record.
+    """
+    closing = {"dispenser": dea, "exemption": "temporarily_closed", "from_on": first_day, "to_on": last_day}
+    await _send(office, DispenserExemptionDeclared.model_validate_json(json.dumps(closing)))
 
 
 def _noon(day: str) -> datetime:
