@@ -1,4 +1,8 @@
-"""List all fills of a prescriber or a pharmacy (rules 100, 102)."""
+"""List all fills (dispensations) of a prescriber or a pharmacy (rules 100, 102).
+
+Prescribers get the fills under their own numbers, which are their DEA numbers and National Provider Identifier (NPI).
+Administrators may name any prescriber or pharmacy. ``asker.sees`` is the user's access level; "animals" is a veterinarian's.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import date, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from handlers.context import HandlerContext
 from handlers.history.answers import answer, public_key, sealed_answer
@@ -30,8 +34,18 @@ from store.dispensing import dispensers
 from store.history import fills, requests
 from store.reviews import reviews
 
-_DAYS: Final = 90
-"""The days of the list if the request names none. A year takes four times as long, and other writers of SQLite wait for it."""
+_DEFAULT_PERIOD_DAYS: Final = 90
+"""The period if the request names none. A year takes four times as long, and other writers of SQLite wait for it."""
+
+
+class _NewestFills(NamedTuple):
+    """The fills of as many of a period's newest whole days as fit into a report."""
+
+    rows: Sequence[Row]
+    first_day: date | None
+    """The first of those days, or None if not even one day fits."""
+    complete_to: datetime | None
+    """If this is set, records that were received after it may be missing."""
 
 
 @handles(HistoryActivityRequested, private_answer=sealed_answer)
@@ -39,64 +53,71 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
     """Return the newest fills of the period. If there are too many, the answer says for which days to ask next."""
     message = context.message
     try:
-        public_key(message.answer_key)
+        public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
         asker, numbers = await _check_may_list(context)
-        subject = f"{'pharmacy' if message.pharmacy else 'prescriber'} {' '.join(sorted(numbers))}"
-        new = replace(new_request(context, asker), subject=subject, reason=message.reason or "")
-        known = await find_known(context, new)
-        if known is not None:
-            return await release_again(context, asker, known)
-        rows, first_day, complete_to = await _newest_days(context, numbers, asker.period)
-        found = await dispensed_by(context.tx, rows, context.policy, context.today)
-        found = shown_to(found, is_administrator=asker.sees == "administrator")
+        subject_type = "pharmacy" if message.pharmacy else "prescriber"
+        subject = f"{subject_type} {' '.join(sorted(numbers))}"
+        draft = replace(new_request(context, asker), subject=subject, reason=message.reason or "")
+        existing = await find_known(context, draft)
+        if existing is not None:  # The message repeats an earlier request.
+            return await release_again(context, asker, existing)
+        newest = await _read_newest_fills(context, numbers, asker.period)
+        all_fills = await dispensed_by(context.tx, newest.rows, context.policy, context.today)
+        visible_fills = shown_to(all_fills, is_administrator=asker.sees == "administrator")
         if asker.sees != "administrator":
-            await _check_own_numbers(context, found)
+            await _check_own_numbers(context, visible_fills)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, None) from None
-    request = await store(context, new)
-    if first_day is None:
+
+    request = await store(context, draft)
+    if newest.first_day is None:
         too_many = f"There are more than {FILLS_MAX:,} fills on one day. A report cannot show them."
         await requests.settle(context.tx, request.request_id, "error", now=context.now)
         return await answer(context, request.request_id, "error", text=too_many)
-    text = None
-    if first_day > asker.period.from_on:
-        text = f"These are the newest fills. For the others, ask for the days until {first_day - DAY:%B %-d, %Y}."
-        asker = replace(asker, period=Period(from_on=first_day, to_on=asker.period.to_on))
-    made_for = await report_request(context, asker, request)
-    report = await list_fills(context.tx, made_for, found, context.policy, now=context.now, complete_to=complete_to)
-    patients = await persons_of(context.tx, {(one.record.patient_key, one.record.zip) for one in found})
-    return await send_report(context, asker, request, report, [*patients.values()], text)
+    advice = None
+    if newest.first_day > asker.period.from_on:
+        last_omitted_day = newest.first_day - DAY
+        advice = f"These are the newest fills. For the others, ask for the days until {last_omitted_day:%B %-d, %Y}."
+        asker = replace(asker, period=Period(from_on=newest.first_day, to_on=asker.period.to_on))
+    report_parameters = await report_request(context, asker, request)
+    report = await list_fills(
+        context.tx, report_parameters, visible_fills, context.policy, now=context.now, complete_to=newest.complete_to
+    )
+    patient_ids = await persons_of(context.tx, {(fill.record.patient_key, fill.record.zip) for fill in visible_fills})
+    return await send_report(context, asker, request, report, list(patient_ids.values()), advice)
 
 
 async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> tuple[Asker, Collection[str]]:
     """Return who asks, and the numbers under which the fills were reported."""
     message = context.message
-    actor, sees = await reader_of(context, message.requester, None)
-    if sees == "administrator":
+    actor, access_level = await reader_of(context, message.requester, None)
+    if access_level == "administrator":
         if not message.reason:
             raise Refuse("field_missing", "An administrator must give a reason (rule 100).", field="reason")
         if (message.prescriber is None) == (message.pharmacy is None):
             raise Refuse("field_missing", "Give the number of one prescriber or of one pharmacy.", field="prescriber")
-        numbers = await _numbers_asked_for(context)
+        numbers = await _load_requested_numbers(context)
     else:
         if message.prescriber or message.pharmacy:
             raise Refuse(
                 "own_fills_only", "Leave out the number. You get your own fills (rule 102).", field="prescriber"
             )
-        numbers = (
-            {*await reviews.numbers_of(context.tx, actor.account_id)} if sees in ("treating", "animals") else set()
-        )
+        numbers = set()
+        if access_level in ("treating", "animals"):
+            numbers = set(await reviews.numbers_of(context.tx, actor.account_id))
         if not numbers:
             raise Refuse("no_numbers", "This user has no number as a prescriber (rule 102).", field="requester")
-    return Asker(actor, sees, await check_question(context, days=_DAYS)), numbers
+    period = await check_question(context, days=_DEFAULT_PERIOD_DAYS)
+    return Asker(actor, access_level, period), numbers
 
 
-async def _check_own_numbers(context: HandlerContext[HistoryActivityRequested], found: Sequence[Dispensed]) -> None:
+async def _check_own_numbers(context: HandlerContext[HistoryActivityRequested], dispensed: Sequence[Dispensed]) -> None:
     """Refuse if pharmacies mostly name another prescriber under one of the user's numbers (rule 102)."""
-    own = await are_own(context.tx, context.message.requester, [one.row for one in found])
+    name_matches = await are_own(context.tx, context.message.requester, [fill.row for fill in dispensed])
     votes: Counter[str] = Counter()
-    for one, is_own in zip(found, own, strict=True):
-        votes[record_in(one.row).prescriber] += 1 if is_own else -1  # as reported, so each number is judged alone
+    for fill, has_own_name in zip(dispensed, name_matches, strict=True):
+        reported_number = record_in(fill.row).prescriber  # Each number is judged alone, as it was reported.
+        votes[reported_number] += 1 if has_own_name else -1
     if min(votes.values(), default=0) < 0:
         text = (
             "Pharmacies report another prescriber's name under your DEA number or NPI. Contact the program (rule 102)."
@@ -104,7 +125,7 @@ async def _check_own_numbers(context: HandlerContext[HistoryActivityRequested], 
         raise Refuse("number_of_another", text, field="requester")
 
 
-async def _numbers_asked_for(context: HandlerContext[HistoryActivityRequested]) -> Collection[str]:
+async def _load_requested_numbers(context: HandlerContext[HistoryActivityRequested]) -> Collection[str]:
     """Return all numbers of the prescriber, or the one number by which a pharmacy's records are known (rule 48)."""
     message = context.message
     if message.prescriber:
@@ -127,21 +148,20 @@ async def _read_prescriber_fills(tx: Transaction, numbers: Collection[str], peri
     )
 
 
-async def _newest_days(
+async def _read_newest_fills(
     context: HandlerContext[HistoryActivityRequested], numbers: Collection[str], period: Period
-) -> tuple[Sequence[Row], date | None, datetime | None]:
-    """Return the fills of the newest whole days that fit into a report, the first of these days, and ``complete_to``.
-
-    The day is None if not even one fits.
-    """
-    span = {"from_on": period.from_on, "to_on": period.to_on}
+) -> _NewestFills:
+    """Read the fills of the period, and drop the oldest days if there are more fills than a report can hold."""
     if context.message.pharmacy:
         (number,) = numbers
-        found = await fills.of_dispenser(context.tx, number, **span, most=FILLS_MAX + 1)
+        result = await fills.of_dispenser(
+            context.tx, number, from_on=period.from_on, to_on=period.to_on, most=FILLS_MAX + 1
+        )
     else:
-        found = await _read_prescriber_fills(context.tx, numbers, period)
-    if len(found.rows) <= FILLS_MAX:
-        return found.rows, period.from_on, found.complete_to
-    cut_on = found.rows[FILLS_MAX]["filled_on"]
-    whole = [row for row in found.rows if row["filled_on"] > cut_on]
-    return whole, date.fromisoformat(cut_on) + DAY if whole else None, found.complete_to
+        result = await _read_prescriber_fills(context.tx, numbers, period)
+    if len(result.rows) <= FILLS_MAX:
+        return _NewestFills(result.rows, period.from_on, result.complete_to)
+    incomplete_day = result.rows[FILLS_MAX]["filled_on"]
+    rows = [row for row in result.rows if row["filled_on"] > incomplete_day]
+    first_day = date.fromisoformat(incomplete_day) + DAY if rows else None
+    return _NewestFills(rows, first_day, result.complete_to)

@@ -1,4 +1,8 @@
-"""Build the encrypted answer to a request, and store it exactly as it is (rules 108–112)."""
+"""Build the encrypted reply to a request, and store an exact copy of it (rules 108–112).
+
+A handler stores the reply as a copy, which is encrypted with the site's report keys. After the commit, that copy is sealed:
+encrypted to the public key in the request (its ``answer_key``), so that only the client that asked can read it.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +26,12 @@ from store.history import requests
 from store.history.requests import Copy, Request
 
 
-@lru_cache(maxsize=256)  # a key is read when it is checked, and again for the answer
+@lru_cache(maxsize=256)  # A key is read when it is checked, and again for the reply.
 def public_key(answer_key: AnswerKey) -> ECKey:
     """Return the key to which the answer is encrypted.
 
     Raises:
-        Refuse: it is not a point on the curve.
+        Refuse: The key is not a point on the elliptic curve.
     """
     try:
         return read_public_key(answer_key.model_dump())
@@ -38,12 +42,12 @@ def public_key(answer_key: AnswerKey) -> ECKey:
 async def answer(
     context: HandlerContext[Any], request_id: str, outcome: AnswerOutcome, *, record: str = "", **content: Any
 ) -> Done:
-    """Store the answer. It leaves after the commit, and only the program that asked can open it.
+    """Store the reply. It is sent after the commit, and only the client that asked can decrypt it.
 
-    ``record`` is whose fills are in it, for the audit trail. ``content`` has further fields of ``HistoryAnswer``.
+    ``record`` tells the audit trail whose data the reply contains. ``content`` has additional fields of ``HistoryAnswer``.
     """
-    told = HistoryAnswer(message_id=context.envelope.own_id, request_id=request_id, outcome=outcome, **content)
-    return await _keep(context, request_id, told.model_dump_json(exclude_none=True), record)
+    reply = HistoryAnswer(message_id=context.envelope.own_id, request_id=request_id, outcome=outcome, **content)
+    return await _store_copy(context, request_id, reply.model_dump_json(exclude_none=True), record)
 
 
 async def answer_again(
@@ -56,50 +60,54 @@ async def answer_again(
     copies = await requests.copies(context.tx, request.request_id)
     if not copies:
         raise Refuse("not_answered", "This request has no answer yet.", field="request_id")
-    written = _chosen(copies, context.programme.report_keys, report_id)
+    reply_json = _select_reply(copies, context.programme.report_keys, report_id)
     if not is_unchanged:
-        told = json.loads(written) | {"message_id": context.envelope.own_id}
-        written = json.dumps(told, ensure_ascii=False, separators=(",", ":"))
-    return await _keep(context, request.request_id, written, request.record)
+        reply = json.loads(reply_json) | {"message_id": context.envelope.own_id}
+        reply_json = json.dumps(reply, ensure_ascii=False, separators=(",", ":"))
+    return await _store_copy(context, request.request_id, reply_json, request.record)
 
 
 async def stored_answers(context: HandlerContext[Any], request: Request) -> list[dict[str, Any]]:
     """Return the answers to a request that can still be opened, oldest first."""
-    found = []
+    replies = []
     for copy in await requests.copies(context.tx, request.request_id):
         with suppress(Misconfigured):
-            found.append(json.loads(open_copy(copy, context.programme.report_keys)))
-    return found
+            replies.append(json.loads(open_copy(copy, context.programme.report_keys)))
+    return replies
 
 
-def _chosen(copies: Sequence[Copy], keys: Mapping[str, bytes], report_id: str | None) -> str:
-    """Return the wanted answer. A copy that cannot be opened may be that one, so no other takes its place."""
-    written, closed = "", None
+def _select_reply(copies: Sequence[Copy], keys: Mapping[str, bytes], report_id: str | None) -> str:
+    """Return the reply with this report. Without an ID, return the first reply with any report, or else the last reply.
+
+    A copy that cannot be decrypted may be the requested one, so no other reply is returned in its place.
+    """
+    reply_json = ""
+    refusal = None
     for copy in copies:
         try:
-            written = open_copy(copy, keys)
+            reply_json = open_copy(copy, keys)
         except Misconfigured:
-            closed = _why_closed(copy)
+            refusal = _explain_unreadable_copy(copy)
             if report_id is None:
-                raise closed from None
+                raise refusal from None
             continue
-        report = json.loads(written).get("report")
+        report = json.loads(reply_json).get("report")
         if report and report_id in (None, report["report_id"]):
-            return written
+            return reply_json
     if report_id is not None:
-        raise closed or Refuse("report_unknown", "This request has no report of this id.", field="report_id")
-    return written
+        raise refusal or Refuse("report_unknown", "This request has no report of this id.", field="report_id")
+    return reply_json
 
 
-def _why_closed(copy: Copy) -> Refuse:
+def _explain_unreadable_copy(copy: Copy) -> Refuse:
     if not copy.key_id:
         return Refuse("report_erased", "The stored answer was erased after its retention period.", field="request_id")
     text = f"The stored answer needs the key {copy.key_id}, which is missing or does not open it. Ask the operator."
     return Refuse("report_key_missing", text, field="request_id")
 
 
-async def _keep(context: HandlerContext[Any], request_id: str, written: str, record: str) -> Done:
-    copy = copy_of(written, request_id, context.programme.report_keys, now=context.now)
+async def _store_copy(context: HandlerContext[Any], request_id: str, reply_json: str, record: str) -> Done:
+    copy = copy_of(reply_json, request_id, context.programme.report_keys, now=context.now)
     await requests.keep_copy(context.tx, copy, seq=context.seq)
     return Done(record=record)
 
@@ -108,5 +116,5 @@ async def sealed_answer(context: HandlerContext[Any]) -> Mapping[str, JsonValue]
     """Return the stored answer to a message, encrypted to its key. A repeated message gets the same one (rule 110)."""
     copy = await requests.copy_of_message(context.tx, context.seq)
     assert copy is not None, "the handler stored it"
-    written = open_copy(copy, context.programme.report_keys)
-    return {"request_id": copy.request_id, "sealed": seal(written, public_key(context.message.answer_key))}
+    reply_json = open_copy(copy, context.programme.report_keys)
+    return {"request_id": copy.request_id, "sealed": seal(reply_json, public_key(context.message.answer_key))}

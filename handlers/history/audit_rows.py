@@ -1,4 +1,9 @@
-"""Describe the searches in an audit, with names in place of ids (rule 124)."""
+"""Describe the searches in an audit, with names in place of IDs (rule 124).
+
+A search's ``act`` says what happened: a "request" for a patient report, a report that was "released", a "refused" attempt, a
+"query" that stores only a patient ID, or an audit. For a clinician's search, the audit also says whether the patient has fills
+(dispensations) under the clinician's own DEA number, National Provider Identifier (NPI) or pharmacy.
+"""
 
 from __future__ import annotations
 
@@ -27,53 +32,78 @@ from store.reviews.reviews import Numbers
 async def audited_searches(
     tx: Transaction, found: Sequence[Search], audited: Sequence[str] = (), *, now: datetime
 ) -> tuple[AuditedSearch, ...]:
-    """Return the searches as an answer has them. ``audited`` has the patient's ids, if the audit is about one."""
-    user_ids = {name for search in found for name in (search.requester_id, search.on_behalf_of, _audited_user(search))}
-    users = {user_id: account for user_id in sorted(user_ids) if (account := await accounts.get(tx, user_id))}
-    people = {search: audited or _patients(search) for search in found if _is_clinical(search)}
-    queried = [search.patient_id for search in found if search.act == "query"]
-    # An audit is evidence against a user, so even a file that has only just arrived counts. It may be stored while we read.
-    has_waiting = await unprocessed.oldest_at(tx) is not None or (await completeness(tx, None, now)).is_doubtful
-    unread = Unread(tx)
-    known = await known_with(unread, {patient_id[:KEY_DIGITS] for patient_id in chain(queried, *people.values())})
-    numbers = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(set(map(_acts_for, people)))}
-    is_whole = not has_waiting and unread.complete_to is None
-    own_fills = {
-        search: _own_fills(numbers[_acts_for(search)], entries_of(ids, known), is_whole=is_whole)
-        for search, ids in people.items()
-    }
-    return tuple(_described(search, users, known, own_fills.get(search)) for search in found)
+    """Describe the searches in ``found``. ``audited`` has the patient's IDs if the audit is about a patient."""
+    users = await _load_users(tx, found)
+    patients_by_search = {search: audited or _get_patient_ids(search) for search in found if _is_clinical(search)}
+    queried_ids = [search.patient_id for search in found if search.act == "query"]
+
+    # An audit is evidence against a user, so even a file that has only just arrived counts as missing data.
+    # This is checked first, because the file may be stored while we read.
+    has_backlog = await unprocessed.oldest_at(tx) is not None
+    if not has_backlog:
+        has_backlog = (await completeness(tx, None, now)).is_doubtful
+    unprojected = Unread(tx)  # The newest records, which are not yet indexed by patient.
+    patient_keys = {patient_id[:KEY_DIGITS] for patient_id in chain(queried_ids, *patients_by_search.values())}
+    patients = await known_with(unprojected, patient_keys)  # The persons under these keys, each with their records.
+    clinician_ids = {_get_clinician_id(search) for search in patients_by_search}
+    numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
+    has_all_records = not has_backlog and unprojected.complete_to is None
+
+    own_fills = {}
+    for search, patient_ids in patients_by_search.items():
+        numbers = numbers_by_clinician[_get_clinician_id(search)]
+        records = entries_of(patient_ids, patients)
+        own_fills[search] = _classify_own_fills(numbers, records, has_all_records=has_all_records)
+    return tuple(_describe_search(search, users, patients, own_fills.get(search)) for search in found)
+
+
+async def _load_users(tx: Transaction, searches: Sequence[Search]) -> dict[str, Account]:
+    """Return the accounts of all users whom these searches name, by ID."""
+    user_ids: set[str] = set()
+    for search in searches:
+        user_ids.update((search.requester_id, search.on_behalf_of, _get_audited_user_id(search)))
+    users = {}
+    for user_id in sorted(user_ids):
+        account = await accounts.get(tx, user_id)
+        if account:
+            users[user_id] = account
+    return users
 
 
 def _is_clinical(search: Search) -> bool:
-    """Return whether a user asked about a patient as one who treats patients."""
+    """Return whether the user searched for a patient as a treating clinician."""
     if search.act == "query":
         return not search.case_number
     return search.act in ("request", "released") and search.audience == "treating" and not search.subject
 
 
-def _patients(search: Search) -> Sequence[str]:
+def _get_patient_ids(search: Search) -> Sequence[str]:
     return [search.patient_id] if search.patient_id else search.patient_ids
 
 
-def _acts_for(search: Search) -> str:
+def _get_clinician_id(search: Search) -> str:
+    """Return the user who searched or, for a delegate, the supervisor."""
     return search.on_behalf_of or search.requester_id
 
 
-def _own_fills(numbers: Numbers, entries: Sequence[Entry], *, is_whole: bool) -> OwnFills:
-    """Tell whether a patient's records name a user. An NPI alone proves no absence, because many records have none."""
-    named = {entry.row[column] for entry in entries for column in ("prescriber_dea", "prescriber_npi", "dispenser")}
-    if named.intersection(numbers):
+def _classify_own_fills(numbers: Numbers, records: Sequence[Entry], *, has_all_records: bool) -> OwnFills:
+    """Return whether a patient's records have one of a user's numbers."""
+    columns = ("prescriber_dea", "prescriber_npi", "dispenser")
+    reported_numbers = {record.row[column] for record in records for column in columns}
+    if reported_numbers.intersection(numbers):
         return "some"
-    return "none" if entries and is_whole and (numbers.dea or numbers.others) else "unknown"
+    # An NPI alone cannot prove that there are none, because many records have no NPI.
+    if records and has_all_records and (numbers.dea or numbers.others):
+        return "none"
+    return "unknown"
 
 
 def typed_names(search: Search) -> list[Similar]:
     """Return the patient under each name that the user typed."""
     if not search.criteria:
         return []
-    typed = json.loads(search.criteria)
-    born_on = date.fromisoformat(typed["date_of_birth"])
+    criteria = json.loads(search.criteria)
+    born_on = date.fromisoformat(criteria["date_of_birth"])
     return [
         Similar(
             first_name=name["first_name"],
@@ -81,52 +111,61 @@ def typed_names(search: Search) -> list[Similar]:
             last_name=name["last_name"],
             date_of_birth=born_on,
         )
-        for name in (typed, *json.loads(search.other_names or "[]"))
+        for name in (criteria, *json.loads(search.other_names or "[]"))
     ]
 
 
-def _described(
-    search: Search, users: Mapping[str, Account], queried: Sequence[Known], own_fills: OwnFills | None
+def _describe_search(
+    search: Search, users: Mapping[str, Account], patients: Sequence[Known], own_fills: OwnFills | None
 ) -> AuditedSearch:
-    user, supervisor, audited = map(users.get, (search.requester_id, search.on_behalf_of, _audited_user(search)))
+    user = users.get(search.requester_id)
+    supervisor = users.get(search.on_behalf_of)
+    audited_user = users.get(_get_audited_user_id(search))
+    names = _describe_queried_patient(search, patients) if search.act == "query" else typed_names(search)
     chosen = [person for patient_id, person in json.loads(search.persons) if patient_id in search.patient_ids]
+    # A clinician's request is refused unless the user attests that the patient is a current one.
+    is_attested = search.act == "request" and _is_clinical(search)
     return AuditedSearch(
         at=search.asked_at,
-        act=_act(search),
+        act=_classify_action(search),
         outcome=search.state if search.act in ("request", "refused") else None,
         requester=search.requester_id,
         requester_name=user.name if user else None,
         role=user.role if user else None,
         on_behalf_of=search.on_behalf_of or None,
         on_behalf_of_name=supervisor.name if supervisor else None,
-        names=tuple(_queried(search, queried) if search.act == "query" else typed_names(search)),
+        names=tuple(names),
         animal=Animal.model_validate_json(search.animal) if search.animal else None,
         chosen=tuple(map(Similar.model_validate_json, chosen)),
-        subject=audited.name if audited else search.subject or None,
+        subject=audited_user.name if audited_user else search.subject or None,
         case_number=search.case_number or None,
         reason=search.reason or None,
-        is_attested=(search.act == "request" and _is_clinical(search)) or None,  # without it, the request is refused
+        is_attested=is_attested or None,
         own_fills=own_fills,
     )
 
 
-def _act(search: Search) -> AuditedAct:
+def _classify_action(search: Search) -> AuditedAct:
     if search.act != "request":
         return search.act
-    return "activity" if search.subject else "copy" if search.audience == "patient" else "search"
+    if search.subject:  # The user listed the fills of a prescriber or a pharmacy.
+        return "activity"
+    return "copy" if search.audience == "patient" else "search"
 
 
-def _audited_user(search: Search) -> str:
+def _get_audited_user_id(search: Search) -> str:
     return search.subject if search.act == "user_audit" else ""
 
 
-def _queried(search: Search, known: Sequence[Known]) -> list[Similar]:
-    """Return the patient of a query as the newest fill has them. A query stores only the id."""
-    return [
-        Similar(
-            first_name=repaired(entry.row["patient_first_name"]),
-            last_name=repaired(entry.row["patient_last_name"]),
-            date_of_birth=date.fromisoformat(entry.row["patient_born_on"]),
-        )
-        for entry in entries_of([search.patient_id], known)[-1:]
-    ]
+def _describe_queried_patient(search: Search, patients: Sequence[Known]) -> list[Similar]:
+    """Return the patient of a query as the newest fill names them, or nothing if there is no fill."""
+    records = entries_of([search.patient_id], patients)
+    if not records:
+        return []
+    newest_row = records[-1].row
+    patient = Similar(
+        first_name=repaired(newest_row["patient_first_name"]),
+        last_name=repaired(newest_row["patient_last_name"]),
+        date_of_birth=date.fromisoformat(newest_row["patient_born_on"]),
+    )
+    return [patient]

@@ -1,4 +1,8 @@
-"""Show an administrator the searches of one user, or those for one patient (rule 124)."""
+"""Show an administrator the searches by one user, or the searches for one patient (rule 124).
+
+Each audit is itself recorded in the audit trail. The searches come in pages, newest first. A page's cursor has the time of its
+last search, in microseconds since 1970, and the sequence number of that search's message.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +29,7 @@ from store.reviews import reviews
 
 _PAGE: Final = 500
 """A month of a busy prescriber fits on one page, which prints on about 30 sheets."""
+_NAME_LENGTH_MAX: Final = 60
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _INCOMPLETE: Final = (
@@ -37,11 +42,13 @@ _INCOMPLETE: Final = (
 async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     """Return the searches by a user and for that user. The id may have no account, as when FHIR refused a stranger."""
     message = context.message
-    public_key(message.answer_key)
+    public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_may_audit(context)
-    found = await searches.by_user(context.tx, message.account_id, _span(context), limit=_PAGE + 1)
+    user_searches = await searches.by_user(
+        context.tx, message.account_id, _calculate_page_span(context), limit=_PAGE + 1
+    )
     account = await accounts.get(context.tx, message.account_id)
-    audit = await _audit(context, found, user_name=account and account.name)
+    audit = await _build_page(context, user_searches, user_name=account and account.name)
     await searches.note_audit(
         context.tx,
         "user_audit",
@@ -58,82 +65,95 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
 async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Done:
     """Return the searches for a patient, or the persons to choose from. Either answer is recorded."""
     message = context.message
-    public_key(message.answer_key)
+    public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_may_audit(context)
     search = PatientSearch(context.tx)
-    matches, meant = await _find(search, message)
-    persons = tuple(
-        AuditedPerson(**match.shown(no).model_dump(), patient_id=match.patient_id, is_included=match in (meant or ()))
-        for no, match in enumerate(matches, start=1)
-    )
-    patient_ids = [match.patient_id for match in meant or ()]
-    found = [] if meant is None else await searches_for(context.tx, message.patient, patient_ids, _span(context))
-    audit = await _audit(context, found, patient_ids, persons=persons)
+    candidates, selection = await _find_patient(search, message)
+    must_choose = selection is None
+    selected = selection or []
+    persons = []
+    for list_number, match in enumerate(candidates, start=1):
+        details = match.shown(list_number).model_dump()
+        persons.append(AuditedPerson(**details, patient_id=match.patient_id, is_included=match in selected))
+    patient_ids = [match.patient_id for match in selected]
+    patient_searches = []
+    if not must_choose:
+        patient_searches = await searches_for(context.tx, message.patient, patient_ids, _calculate_page_span(context))
+    audit = await _build_page(context, patient_searches, patient_ids, persons=tuple(persons))
     await searches.note_audit(
         context.tx,
         "patient_audit",
         message.requester,
         message.reason,
-        patient=_as_recorded(meant[0]) if meant else message.patient,
+        patient=_build_recorded_criteria(selected[0]) if selected else message.patient,
         now=context.now,
         seq=context.seq,
     )
     return await answer(
         context,
         "",
-        "choose" if meant is None else "complete",
+        "choose" if must_choose else "complete",
         record=" ".join(patient_ids),
         audit=audit,
         text=None if search.is_complete else _INCOMPLETE,
     )
 
 
-async def _find(search: PatientSearch, message: HistoryPatientAudited) -> tuple[list[Match], list[Match] | None]:
-    """Return the persons who may be meant, and those who are. The second is None if the administrator must choose."""
+async def _find_patient(
+    search: PatientSearch, message: HistoryPatientAudited
+) -> tuple[list[Match], list[Match] | None]:
+    """Return the candidates, and those of them to audit. The second is None if the administrator must choose first."""
     matches = (await search.persons(message.patient))[:LISTED_MAX]
     exact = [match for match in matches if match.is_exact]
-    is_clear = len(exact) == 1 or search.differ_only_in_sex(exact)
-    if is_clear:
-        listed = {match.patient_id for match in matches}
+    is_unambiguous = len(exact) == 1 or search.differ_only_in_sex(exact)
+    if is_unambiguous:  # Also offer the other persons who may be the same patient.
+        listed_ids = {match.patient_id for match in matches}
         similar = await search.beside([match.patient_id for match in exact], [str(message.patient.date_of_birth)])
-        matches += [match for match in similar[:LISTED_MAX] if match.patient_id not in listed]
+        matches += [match for match in similar[:LISTED_MAX] if match.patient_id not in listed_ids]
     else:
         matches = await search.with_differences(matches)
     if message.patient_ids is None:
-        return matches, exact if is_clear or not matches else None
+        if is_unambiguous or not matches:
+            return matches, exact
+        return matches, None
     chosen = [match for match in matches if match.patient_id in message.patient_ids]
     if len(chosen) != len(set(message.patient_ids)):
         raise Refuse("not_listed", "The search does not list this person now. Search again.", field="patient_ids")
     return matches, chosen
 
 
-def _as_recorded(match: Match) -> Criteria:
-    """Return a patient's name in the records. By it, a later audit finds this one, whatever was typed."""
-    person = match.shown(1)
+def _build_recorded_criteria(match: Match) -> Criteria:
+    """Return a patient's name as the records have it, so that a later audit finds this one whatever was typed."""
+    person = match.shown(1)  # The list number does not matter here.
     return Criteria.model_construct(
-        last_name=person.last_name[:60], first_name=person.first_name[:60], date_of_birth=person.date_of_birth
+        last_name=person.last_name[:_NAME_LENGTH_MAX],
+        first_name=person.first_name[:_NAME_LENGTH_MAX],
+        date_of_birth=person.date_of_birth,
     )
 
 
-def _span(context: HandlerContext[Any]) -> Span:
+def _calculate_page_span(context: HandlerContext[Any]) -> Span:
     """Return the part of the period that earlier pages did not cover."""
-    period, policy = context.message.period, context.policy
+    period = context.message.period
+    policy = context.policy
     end = policy.day_begins(period.to_on + timedelta(days=1)), 0
-    if context.message.before:
-        microseconds, seq = map(int, context.message.before.split("-"))
+    cursor = context.message.before
+    if cursor:
+        microseconds, seq = map(int, cursor.split("-"))
         end = min(end, (_EPOCH + microseconds * _MICROSECOND, seq))
-    return Span(policy.day_begins(period.from_on), *end)
+    to_at, before_seq = end
+    return Span(from_at=policy.day_begins(period.from_on), to_at=to_at, before_seq=before_seq)
 
 
-async def _audit(
-    context: HandlerContext[Any], found: Iterable[Search], patient_ids: Sequence[str] = (), **about: Any
+async def _build_page(
+    context: HandlerContext[Any], all_searches: Iterable[Search], patient_ids: Sequence[str] = (), **audit_fields: Any
 ) -> SearchAudit:
     """Return the newest of these searches as a page."""
-    page = sorted(found, key=lambda search: search.place, reverse=True)
-    following = None
+    page = sorted(all_searches, key=lambda search: search.place, reverse=True)  # By time, then by sequence number.
+    next_cursor = None
     if len(page) > _PAGE:
         del page[_PAGE:]
-        following = f"{(page[-1].asked_at - _EPOCH) // _MICROSECOND}-{page[-1].seq}"
+        next_cursor = f"{(page[-1].asked_at - _EPOCH) // _MICROSECOND}-{page[-1].seq}"
     auditor = await accounts.get(context.tx, context.message.requester)
     assert auditor is not None, "the rights were checked"
     users = {user for search in page for user in (search.requester_id, search.on_behalf_of) if user}
@@ -144,6 +164,6 @@ async def _audit(
         reason=context.message.reason,
         searches=await audited_searches(context.tx, page, patient_ids, now=context.now),
         numbers={user: tuple(await reviews.numbers_of(context.tx, user)) for user in sorted(users)},
-        next=following,
-        **about,
+        next=next_cursor,
+        **audit_fields,
     )

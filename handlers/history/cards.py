@@ -1,4 +1,8 @@
-"""Load medical marijuana cards, and tell the registry whether one is valid (rules 9, 101)."""
+"""Load medical marijuana cards, and tell the registry whether a card is valid (rules 9, 101).
+
+A roster is a list of cards that the registry sends; an administrator can also load a list. A long list arrives as several
+messages, or batches, that have the same ``as_of`` time. Only hashes of the number and the birth date are stored.
+"""
 
 from __future__ import annotations
 
@@ -32,25 +36,28 @@ _Loading = HandlerContext[CardRosterReceived] | HandlerContext[CardListLoaded]
 @handles(CardRosterReceived)
 async def roster_received(context: HandlerContext[CardRosterReceived]) -> Done:
     """Store the cards. The store has no numbers and no names."""
-    listed, part = _listed(context)
-    await cards.put_all(context.tx, listed, as_of=part.counts_from)
-    await cards.note_list(context.tx, part)
-    return Done({"cards": len(listed)})
+    listed_cards, batch = _read_batch(context)
+    await cards.put_all(context.tx, listed_cards, as_of=batch.counts_from)
+    await cards.note_list(context.tx, batch)
+    return Done({"cards": len(listed_cards)})
 
 
 @handles(CardListLoaded)
 async def list_loaded(context: HandlerContext[CardListLoaded]) -> Done:
     """Store the cards like a roster, unless that ends many valid ones and the administrator has not confirmed it."""
-    message, tx, today = context.message, context.tx, context.today
-    listed, part = _listed(context)
-    valid = await cards.valid_among(tx, (card for card, _ in listed), today=today, as_of=part.counts_from)
-    ended = len(valid - {card for card, valid_until in listed if valid_until >= today})
-    if ended > len(valid) * _ENDED_SHARE_MAX and not message.is_confirmed:
-        text = f"The list would end {ended:,} of {len(valid):,} valid cards, or give them another date of birth."
+    message = context.message
+    tx = context.tx
+    today = context.today
+    listed_cards, batch = _read_batch(context)
+    valid_before = await cards.valid_among(tx, (card for card, _ in listed_cards), today=today, as_of=batch.counts_from)
+    valid_after = {card for card, valid_until in listed_cards if valid_until >= today}
+    ended = len(valid_before - valid_after)
+    if ended > len(valid_before) * _ENDED_SHARE_MAX and not message.is_confirmed:
+        text = f"The list would end {ended:,} of {len(valid_before):,} valid cards, or give them another date of birth."
         raise Refuse("ends_many_cards", text, field="cards")
-    await cards.put_all(tx, listed, as_of=part.counts_from)
+    await cards.put_all(tx, listed_cards, as_of=batch.counts_from)
     await cards.note_list(
-        tx, replace(part, total=message.total, administrator=message.administrator, source=message.source)
+        tx, replace(batch, total=message.total, administrator=message.administrator, source=message.source)
     )
     return Done(EndedCards(ended=ended).as_json())
 
@@ -64,25 +71,28 @@ async def unlisted_ended(context: HandlerContext[CardUnlistedEnded]) -> Done:
     return Done(EndedCards(ended=await cards.end_unlisted(context.tx, newest, today=context.today)).as_json())
 
 
-def _listed(context: _Loading) -> tuple[list[tuple[Card, date]], CardList]:
-    """Return the cards of a message with their last days, and the part of a list that they are."""
-    message, now = context.message, context.now
-    listed = [(_card(one.number, one.date_of_birth), one.valid_until) for one in message.cards]
-    return listed, CardList(as_of=message.as_of, counts_from=min(message.as_of, now), loaded_at=now, cards=len(listed))
+def _read_batch(context: _Loading) -> tuple[list[tuple[Card, date]], CardList]:
+    """Return the cards of a message with their expiration dates, and the description of this batch."""
+    message = context.message
+    now = context.now
+    listed_cards = [(_hash_card(card.number, card.date_of_birth), card.valid_until) for card in message.cards]
+    return listed_cards, CardList(
+        as_of=message.as_of, counts_from=min(message.as_of, now), loaded_at=now, cards=len(listed_cards)
+    )
 
 
 async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonValue]:
     """Return whether the card is valid, encrypted to the key of the message."""
     message = context.message
-    is_valid = await cards.is_valid(context.tx, _card(message.number, message.date_of_birth), today=context.today)
-    told = HistoryAnswer(
+    is_valid = await cards.is_valid(context.tx, _hash_card(message.number, message.date_of_birth), today=context.today)
+    reply = HistoryAnswer(
         message_id=context.envelope.own_id,
         request_id=message.request_id,
         outcome="complete",
         card="valid" if is_valid else "not valid",
         text=None if is_valid or await cards.has_any(context.tx) else _NO_ROSTER,
     )
-    sealed = seal(told.model_dump_json(exclude_none=True), public_key(message.answer_key))
+    sealed = seal(reply.model_dump_json(exclude_none=True), public_key(message.answer_key))
     return {"request_id": message.request_id, "sealed": sealed}
 
 
@@ -94,6 +104,6 @@ async def checked(context: HandlerContext[CardChecked]) -> Done:
     return DONE
 
 
-def _card(number: str, born_on: date) -> Card:
-    plain = "".join(sign for sign in number.upper() if sign.isalnum())
-    return Card(keyed_hash("card", plain), keyed_hash("card", plain, born_on.isoformat()))
+def _hash_card(number: str, born_on: date) -> Card:
+    normalized = "".join(character for character in number.upper() if character.isalnum())
+    return Card(keyed_hash("card", normalized), keyed_hash("card", normalized, born_on.isoformat()))

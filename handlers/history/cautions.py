@@ -1,4 +1,8 @@
-"""Say what a report does not know (rule 93)."""
+"""Write a report's cautions, which warn the reader that its data may be incomplete or wrong (rule 93).
+
+A fill is one dispensation, and cautions refer to it by its line number in the report, ``no``. Its ``marks`` are its flags, and
+``same_as`` is the line that may be the same fill. MME is the opioid dose in morphine milligram equivalents.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +17,7 @@ from messages.history_report import Caution, Fill, HistoryReport, Similar
 from store.reviews.treatments import RecordKey
 
 _NAMED_MAX: Final = 10
+"""The largest number of fills or animals that a caution lists."""
 _PENDING: Final = Caution(
     code="records_pending",
     text="The newest records from pharmacies are not in this report yet. Ask again in a few minutes.",
@@ -33,7 +38,7 @@ _REVISED: Final = (
     "The pharmacy revised a quantity but has not voided the earlier record: see {fills}. "
     "Doses are calculated from the revision. Ask the pharmacy."
 )
-_OF_MARKS: Final = {
+_TEXT_BY_FLAG: Final = {
     "possible_duplicate": "One fill may be reported twice: see {fills}. "
     "Such a pair counts once, at the higher dose. Ask the pharmacy.",
     "days_supply_doubted": "The days' supply in {fills} is longer than such a prescription can be. "
@@ -42,21 +47,30 @@ _OF_MARKS: Final = {
 
 
 def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ...]:
-    """Return the cautions that every reader gets, in every kind of report."""
-    found = [_PENDING] if is_pending else []
-    if unknown := tuple(one.no for one in fills if one.is_unknown):
-        text = f"Unknown drug in {_fills(unknown)}. It may be an opioid or any other controlled drug. Ask the pharmacy."
-        found.insert(0, Caution(code="unknown_drug", text=text, fills=unknown))
-    revised = _find_revised_pairs(fills)
-    if revised:
-        found.append(Caution(code="possible_duplicate", text=_REVISED.format(fills=_fills(revised)), fills=revised))
-    for mark, text in _OF_MARKS.items():
-        marked = [fill for fill in fills if mark in fill.marks]
-        if mark == "possible_duplicate":
-            marked = _drop_revised_pairs(marked, revised)
-        if numbers := tuple(fill.no for fill in marked):
-            found.append(Caution(code=mark, text=text.format(fills=_fills(numbers)), fills=numbers))
-    return tuple(found)
+    """Return the cautions that every reader gets. ``is_pending`` says that the newest records may be missing."""
+    cautions = []
+    unknown_lines = tuple(fill.no for fill in fills if fill.is_unknown)
+    if unknown_lines:
+        text = (
+            f"Unknown drug in {_format_lines(unknown_lines)}. "
+            "It may be an opioid or any other controlled drug. Ask the pharmacy."
+        )
+        cautions.append(Caution(code="unknown_drug", text=text, fills=unknown_lines))
+    if is_pending:
+        cautions.append(_PENDING)
+    revised_lines = _find_revised_pairs(fills)
+    if revised_lines:
+        text = _REVISED.format(fills=_format_lines(revised_lines))
+        cautions.append(Caution(code="possible_duplicate", text=text, fills=revised_lines))
+    for flag, template in _TEXT_BY_FLAG.items():
+        flagged = [fill for fill in fills if flag in fill.marks]
+        if flag == "possible_duplicate":
+            flagged = _drop_revised_pairs(flagged, revised_lines)
+        flagged_lines = tuple(fill.no for fill in flagged)
+        if flagged_lines:
+            text = template.format(fills=_format_lines(flagged_lines))
+            cautions.append(Caution(code=flag, text=text, fills=flagged_lines))
+    return tuple(cautions)
 
 
 def _find_revised_pairs(fills: Sequence[Fill]) -> tuple[int, ...]:
@@ -69,21 +83,27 @@ def _find_revised_pairs(fills: Sequence[Fill]) -> tuple[int, ...]:
 def _drop_revised_pairs(duplicates: Sequence[Fill], revised: Collection[int]) -> list[Fill]:
     """Leave out the superseded fills and their revisions, except a revision that a third record may repeat."""
     others = [fill for fill in duplicates if fill.no not in revised]
-    named = {fill.no for fill in others} | {fill.same_as for fill in others}
-    return [fill for fill in duplicates if fill.no in named]
+    kept_lines = {fill.no for fill in others} | {fill.same_as for fill in others}
+    return [fill for fill in duplicates if fill.no in kept_lines]
 
 
 def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:
-    """Return a caution for every reader if fills of a person name an animal. ``found`` is in the order of the report."""
-    names = {no: name for no, one in enumerate(found, start=1) if (name := stray_animal_in(one.row, one.original))}
-    if not names:
+    """Return a caution for every reader if a person's fills name an animal. ``found`` has the fills in the report's order."""
+    names_by_line = {}
+    for line_number, fill in enumerate(found, start=1):
+        animal_name = stray_animal_in(fill.row, fill.original)
+        if animal_name:
+            names_by_line[line_number] = animal_name
+    if not names_by_line:
         return ()
-    animals = ", ".join([*dict.fromkeys(name.title() for name in names.values())][:_NAMED_MAX])
+    distinct_names = list(dict.fromkeys(name.title() for name in names_by_line.values()))
+    animals = ", ".join(distinct_names[:_NAMED_MAX])
+    line_numbers = tuple(names_by_line)
     text = (
-        f"Possibly for an animal ({animals}): {_fills([*names])}. "
+        f"Possibly for an animal ({animals}): {_format_lines(line_numbers)}. "
         "The pharmacy reported a person, but also an animal's name. This report counts it for the person. Ask the pharmacy."
     )
-    return (Caution(code="possible_animal", text=text, fills=tuple(names)),)
+    return (Caution(code="possible_animal", text=text, fills=line_numbers),)
 
 
 def about_switch(first_day: date, today: date) -> tuple[Caution, ...]:
@@ -98,10 +118,15 @@ def about_switch(first_day: date, today: date) -> tuple[Caution, ...]:
 
 
 def about_missing(read: Dispensings, similar: Sequence[Similar]) -> list[Caution]:
-    """Return the reasons why a patient may have fills that the report lacks."""
-    is_split = any(person.likeness != "weak" for person in similar)
-    reasons = (_SIMILAR, is_split), (_PENDING, read.complete_to is not None), (_EARLIER, read.earlier is None)
-    return [caution for caution, applies in reasons if applies]
+    """Return the reasons why a patient may have fills besides those in ``read``. ``similar`` may be the same patient."""
+    cautions = []
+    if any(person.likeness != "weak" for person in similar):
+        cautions.append(_SIMILAR)
+    if read.complete_to is not None:
+        cautions.append(_PENDING)
+    if read.earlier is None:
+        cautions.append(_EARLIER)
+    return cautions
 
 
 def about_patient(
@@ -113,35 +138,56 @@ def about_patient(
     *,
     is_animal: bool,
 ) -> tuple[Caution, ...]:
-    """Return all cautions for a reader who gets indicators."""
-    found = [one for one in report.cautions if one not in missing]
-    told = {no for caution in found for no in caution.fills if caution.code in _OF_MARKS}
-    unsure = {
-        supply.key: supply
-        for one in assessed
-        for supply in one.unassessed
-        if not supply.is_unknown and (numbers.get(supply.key) not in told or lacks_dose(supply))
-    }
-    if unsure:
-        fills = tuple(sorted(numbers[key] for key in unsure if key in numbers))
-        has_overlap = any(one.rule == "opioid_with_benzodiazepine" and one.unassessed for one in assessed)
-        what = "The daily MME and the days of overlap" if has_overlap else "The daily MME"
-        lacking = sorted({"dose" if one.days_supply else "days' supply" for one in unsure.values()})
-        text = f"Unknown {' or '.join(lacking)} in {_fills(fills)}. {what} may be higher than shown."
-        found.append(Caution(code="unknown_dose", text=text, fills=fills))
-    found += missing
+    """Return all cautions for a clinical reader, who also gets the risk indicators.
+
+    Args:
+        report: The report with the cautions that every reader gets.
+        assessed: The result of each risk rule.
+        numbers: The line number of each fill in the report.
+        missing: The reasons why the patient may have fills that the report lacks.
+        span: The days that were assessed.
+        is_animal: Whether the patient is an animal.
+    """
+    cautions = [caution for caution in report.cautions if caution not in missing]
+    cautions += _warn_of_unknown_doses(cautions, assessed, numbers)
+    cautions += missing
     if is_animal:
-        found.append(_ANIMAL)
+        cautions.append(_ANIMAL)
     if not span.is_today:
         text = f"The period ends on {span.last_on:%B %-d, %Y}. This report says nothing about fills after that day."
-        found.append(Caution(code="past_period", text=text))
-    return tuple(found)
+        cautions.append(Caution(code="past_period", text=text))
+    return tuple(cautions)
 
 
-def _fills(numbers: Sequence[int]) -> str:
-    if not numbers:
+def _warn_of_unknown_doses(
+    earlier_cautions: Sequence[Caution], results: Sequence[Assessed], line_numbers: Mapping[RecordKey, int]
+) -> list[Caution]:
+    """Return a caution about the fills that a risk rule could not assess, unless another caution already explains why."""
+    flagged_lines = {line for caution in earlier_cautions if caution.code in _TEXT_BY_FLAG for line in caution.fills}
+    unexplained = {}
+    for result in results:
+        for supply in result.unassessed:
+            if supply.is_unknown:  # An unknown drug has a caution of its own.
+                continue
+            if line_numbers.get(supply.key) not in flagged_lines or lacks_dose(supply):
+                unexplained[supply.key] = supply
+    if not unexplained:
+        return []
+    lines = tuple(sorted(line_numbers[key] for key in unexplained if key in line_numbers))
+    affects_overlap = any(result.rule == "opioid_with_benzodiazepine" and result.unassessed for result in results)
+    affected_values = "The daily MME and the days of overlap" if affects_overlap else "The daily MME"
+    unknown_values = sorted({"dose" if supply.days_supply else "days' supply" for supply in unexplained.values()})
+    text = (
+        f"Unknown {' or '.join(unknown_values)} in {_format_lines(lines)}. {affected_values} may be higher than shown."
+    )
+    return [Caution(code="unknown_dose", text=text, fills=lines)]
+
+
+def _format_lines(line_numbers: Sequence[int]) -> str:
+    """Return a reference to some lines of the report, such as "fills 1, 2 and 5"."""
+    if not line_numbers:
         return "a fill before this period"
-    if len(numbers) > _NAMED_MAX:
-        return f"{len(numbers)} fills"
-    *first, last = map(str, numbers)
-    return f"fills {', '.join(first)} and {last}" if first else f"fill {last}"
+    if len(line_numbers) > _NAMED_MAX:
+        return f"{len(line_numbers)} fills"
+    *leading, last = map(str, line_numbers)
+    return f"fills {', '.join(leading)} and {last}" if leading else f"fill {last}"

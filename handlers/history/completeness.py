@@ -1,4 +1,4 @@
-"""Say up to when an answer has all records, and whether that is worth a caution (rule 90)."""
+"""Determine up to when a reply includes all submitted records, and whether the reader must be warned (rule 90)."""
 
 from __future__ import annotations
 
@@ -14,22 +14,24 @@ _USUAL_WAIT_MAX = timedelta(minutes=30)
 
 
 class Completeness(NamedTuple):
-    """Records that were received from ``complete_to`` on may be missing. With ``is_doubtful``, the reader is told."""
+    """How up to date the data in a reply is."""
 
     complete_to: datetime
+    """Records that were received at or after this time may be missing."""
     is_doubtful: bool
+    """Whether the reader must be warned about that."""
 
     @property
     def missing_from(self) -> datetime | None:
-        """Return ``complete_to`` if the reader is told, and otherwise None."""
+        """Return ``complete_to`` if the reader must be warned, and otherwise None."""
         return self.complete_to if self.is_doubtful else None
 
 
 async def completeness(tx: Transaction, unsearched_from: datetime | None, now: datetime) -> Completeness:
-    """Count what waits in the backlog and in RabbitMQ. ``unsearched_from`` is set if a search left out accepted records."""
-    waits_since, is_held = await unprocessed.waiting(tx)
-    complete_to = min(filter(None, (now, unsearched_from, waits_since)))
-    is_unknown = waits_since is not None and is_from_future(waits_since, now)
-    return Completeness(
-        complete_to, unsearched_from is not None or is_held or is_unknown or now - complete_to > _USUAL_WAIT_MAX
-    )
+    """Check what is waiting in the backlog and in RabbitMQ. ``unsearched_from`` is set if a search skipped accepted records."""
+    waiting_since, is_paused = await unprocessed.waiting(tx)
+    complete_to = min(timestamp for timestamp in (now, unsearched_from, waiting_since) if timestamp is not None)
+    is_wait_unknown = waiting_since is not None and is_from_future(waiting_since, now)  # A clock was wrong.
+    is_wait_long = now - complete_to > _USUAL_WAIT_MAX
+    is_doubtful = unsearched_from is not None or is_paused or is_wait_unknown or is_wait_long
+    return Completeness(complete_to, is_doubtful)

@@ -1,10 +1,17 @@
-"""What administrators see of histories, without any patient: requests, unusual use, doubtful patients (rules 96, 115, 117)."""
+"""Define the sections of the administrators' digest that are about patient reports (rules 96, 115, 117).
+
+The digest is an email that lists pending work, and it never names a patient. These sections cover investigators' requests,
+possible patient matches and mix-ups, and unusual use. A user treats a patient if the patient recently had a prescription
+that the user prescribed or that the user's pharmacy dispensed.
+"""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Final
 
 from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, follow_up_section, rows_of, times
 from handlers.history.treating import Treating, has_many_looks, untreated_patients
@@ -18,7 +25,24 @@ from store.history.requests import Request
 from store.patients import proposals
 from store.registration import registrations
 
-_USERS_MAX, _GUESSES_MAX = 5, 20
+_USERS_MAX: Final = 5
+"""It is unusual if this many users who do not treat a patient get that patient's report."""
+_GUESSES_MAX: Final = 20
+"""A user with this many searches without a report in one clock hour may be guessing names."""
+
+
+@dataclass(slots=True)
+class _Usage:
+    """What the requests since the last digest show."""
+
+    accounts: dict[str, Account | None] = field(default_factory=dict)
+    """The account of every user who made a request, by user ID."""
+    pattern_times: dict[tuple[str, str], list[datetime]] = field(default_factory=lambda: defaultdict(list))
+    """When each unusual pattern occurred, by user ID and pattern."""
+    misses: Counter[tuple[str, datetime]] = field(default_factory=Counter)
+    """The number of searches that released no report, by user ID and hour."""
+    untreated_requests: dict[str, dict[str, datetime]] = field(default_factory=lambda: defaultdict(dict))
+    """For each patient ID, the users who got the report without treating the patient, and when."""
 
 
 @digest_section(45, "Investigators' requests for histories", "Approve or deny each request.", page="admin_requests")
@@ -26,8 +50,11 @@ async def requests_waiting(context: DigestContext) -> Rows:
     """Return the investigators' requests that wait for a decision (rule 96)."""
     return await rows_of(
         requests.waiting(context.tx),
-        lambda one: Entry(
-            f"by {{by}}, asked {context.ago(one.asked_at)}", one.request_id, by=one.requester_id, name="Request"
+        lambda request: Entry(
+            f"by {{by}}, asked {context.ago(request.asked_at)}",
+            request.request_id,
+            by=request.requester_id,
+            name="Request",
         ),
     )
 
@@ -43,7 +70,7 @@ async def mixes_reported(context: DigestContext) -> Rows:
     """Return the reports in which a user saw two people, until an administrator decides."""
     return await rows_of(
         proposals.mixes(context.tx),
-        lambda one: Entry(f"reported {context.ago(one.found_at)}", str(one.no), name=f"Proposal {one.no}"),
+        lambda mix_up: Entry(f"reported {context.ago(mix_up.found_at)}", str(mix_up.no), name=f"Proposal {mix_up.no}"),
     )
 
 
@@ -68,57 +95,73 @@ async def duplicates_found(context: DigestContext) -> Rows:
 )
 async def unusual_use(context: DigestContext) -> list[Entry]:
     """Return each user with an unusual pattern since the last e-mail, and how often (rule 115)."""
-    patterns: dict[tuple[str, str], list[datetime]] = defaultdict(list)
-    misses = Counter[tuple[str, datetime]]()
     treating = Treating(context)
-    asked_by: dict[str, dict[str, datetime]] = defaultdict(dict)
-    active: dict[str, Account | None] = {}
-    async for page in requests.pages_between(context.tx, *context.since_last):
-        misses.update(_misses(page))
-        treated = await treating.among(look for one in page for look in one.looks)
-        for one in page:
-            if one.requester_id not in active:
-                active[one.requester_id] = await accounts.get(context.tx, one.requester_id)
-            account = active[one.requester_id]
-            if account is None or ((role := context.programme.roles.find(account.role)) and role.is_admin):
-                continue
-            is_treated = any(look in treated for look in one.looks)
-            if pattern := await _same_name(context, one, account, is_treated=is_treated):
-                patterns[one.requester_id, pattern].append(one.asked_at)
-            for patient_id in () if is_treated else one.patient_ids:
-                asked_by[patient_id][one.requester_id] = one.asked_at
-    for (user, hour), number in misses.items():
-        if number >= _GUESSES_MAX:
-            patterns[user, "guessing"].append(hour)
-    for users in asked_by.values():
-        for user, asked_at in users.items() if len(users) >= _USERS_MAX else ():
-            patterns[user, "many users for one person"].append(asked_at)
-    found = {key: (len(moments), as_text(max(moments))) for key, moments in patterns.items()}
-    for user, number in await untreated_patients(context, treating) if active else ():
-        if user in active:
-            found[user, "no treatment"] = number, ""
+    usage = await _scan_requests(context, treating)
+    for (user_id, hour), miss_count in usage.misses.items():
+        if miss_count >= _GUESSES_MAX:
+            usage.pattern_times[user_id, "guessing"].append(hour)
+    for request_times in usage.untreated_requests.values():
+        if len(request_times) >= _USERS_MAX:
+            for user_id, requested_at in request_times.items():
+                usage.pattern_times[user_id, "many users for one person"].append(requested_at)
+
+    # For each user and pattern: how often it occurred, and when it last did.
+    findings = {key: (len(timestamps), as_text(max(timestamps))) for key, timestamps in usage.pattern_times.items()}
+    if usage.accounts:
+        for user_id, count in await untreated_patients(context, treating):
+            if user_id in usage.accounts:
+                findings[user_id, "no treatment"] = count, ""
     return [
-        Entry(f"{pattern}, {times(number)}", user, task=f"{user} {pattern}", newest=newest)
-        for (user, pattern), (number, newest) in sorted(found.items())
+        Entry(f"{pattern}, {times(count)}", user_id, task=f"{user_id} {pattern}", newest=newest)
+        for (user_id, pattern), (count, newest) in sorted(findings.items())
     ]
 
 
-async def _same_name(context: DigestContext, one: Request, account: Account, *, is_treated: bool) -> str:
-    """Return whether users look for themselves, or for somebody of their family."""
-    if not one.criteria:
+async def _scan_requests(context: DigestContext, treating: Treating) -> _Usage:
+    """Read the requests since the last digest, and collect the signs of unusual use."""
+    usage = _Usage()
+    async for page in requests.pages_between(context.tx, *context.since_last):
+        usage.misses.update(_find_misses(page))
+        # A look is one user's access to one patient's fills.
+        treated_looks = await treating.among(look for request in page for look in request.looks)
+        for request in page:
+            user_id = request.requester_id
+            if user_id not in usage.accounts:
+                usage.accounts[user_id] = await accounts.get(context.tx, user_id)
+            account = usage.accounts[user_id]
+            if account is None or _is_administrator(context, account):
+                continue
+            is_treated = any(look in treated_looks for look in request.looks)
+            pattern = await _detect_name_pattern(context, request, account, is_treated=is_treated)
+            if pattern:
+                usage.pattern_times[user_id, pattern].append(request.asked_at)
+            if not is_treated:
+                for patient_id in request.patient_ids:
+                    usage.untreated_requests[patient_id][user_id] = request.asked_at
+    return usage
+
+
+def _is_administrator(context: DigestContext, account: Account) -> bool:
+    role = context.programme.roles.find(account.role)
+    return role is not None and role.is_admin
+
+
+async def _detect_name_pattern(context: DigestContext, request: Request, account: Account, *, is_treated: bool) -> str:
+    """Return the pattern's name if a user searched for themselves or for a possible relative, or else an empty string."""
+    if not request.criteria:
         return ""
-    asked = Criteria.model_validate_json(one.criteria)
-    if name_words(asked.last_name) != name_words(account.last_name):
+    criteria = Criteria.model_validate_json(request.criteria)
+    if name_words(criteria.last_name) != name_words(account.last_name):
         return ""
-    if name_words(asked.first_name) == name_words(account.first_name):
-        form = await registrations.get(context.tx, account.account_id)
-        if form is not None and form.applicant.date_of_birth in (None, asked.date_of_birth):
+    if name_words(criteria.first_name) == name_words(account.first_name):
+        registration = await registrations.get(context.tx, account.account_id)
+        if registration is not None and registration.applicant.date_of_birth in (None, criteria.date_of_birth):
             return "own record"
     return "" if is_treated else "same last name"
 
 
-def _misses(found: Sequence[Request]) -> Iterator[tuple[str, datetime]]:
-    """Yield the user and the hour of each request that was answered with a list or with nothing."""
-    for one in found:
-        if one.state in ("choose", "no-data"):
-            yield one.requester_id, one.asked_at.replace(minute=0, second=0, microsecond=0)
+def _find_misses(page: Sequence[Request]) -> Iterator[tuple[str, datetime]]:
+    """Yield the user and the hour of each request that was answered with a list of candidates or with no data."""
+    for request in page:
+        if request.state in ("choose", "no-data"):
+            yield request.requester_id, request.asked_at.replace(minute=0, second=0, microsecond=0)

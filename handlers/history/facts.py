@@ -1,6 +1,8 @@
-"""State what a reader should know although no indicator covers it (rule 92). A fact is no alarm, and sends no e-mail.
+"""Find the clinical facts that a reader should know although no risk indicator covers them (rule 92).
 
-They follow the CDC's guideline of 2022, recommendations 4, 8 and 11.
+A fact is a sentence in the patient report. It is not an alert and sends no email. The facts follow recommendations 4, 8 and 11
+of the CDC's 2022 opioid guideline. A fill is one dispensation, the span is the report's period up to today, and MME is the
+opioid dose in morphine milligram equivalents.
 """
 
 from __future__ import annotations
@@ -25,63 +27,85 @@ from store.contract import Transaction
 from store.history import fills as stored_fills
 
 _CAREFUL_MME: Final = 50
+"""The daily dose from which the CDC advises particular care."""
 _ANIMAL_FILLS_MAX: Final = 1000
+_SEX_CODES: Final = ("F", "M", "U")
 
 _Drug = tuple[str, str]
-"""What a drug is for a fact, and its ingredient."""
+"""A drug's category and ingredient. The category is sedative, gabapentinoid, opioid, or treatment (of opioid addiction)."""
+_Describer = Callable[[Collection[_Drug]], str]
+"""Describes a combination among drugs that are used at the same time, or returns an empty string if it is not there."""
 
 
 def facts_of(found: Sequence[Dispensed], fills: Sequence[Fill], span: Span) -> list[Fact]:
-    """Return the drugs that were last used together within the span. ``fills`` are the report's for ``found``."""
-    listed = zip(found, fills, strict=True)
-    drugs = [(fill, set(_drugs_in(dispensed))) for dispensed, fill in listed if not dispensed.supply.is_superseded]
-    rules: Mapping[str, tuple[set[str], Callable[[Collection[_Drug]], str]]] = {
-        "several_sedatives": ({"sedative"}, _several_sedatives),
-        "treatment_with_opioid": ({"treatment", "opioid"}, _treatment_with_opioid),
-        "opioid_with_gabapentinoid": ({"treatment", "opioid", "gabapentinoid"}, _opioid_with_gabapentinoid),
+    """Return a fact for each risky combination of drugs, with the last day within the span on which it was in use.
+
+    ``fills`` are the report's lines for the dispensations in ``found``, in the same order.
+    """
+    drugs_by_fill = [
+        (fill, set(_classify_drugs(dispensed)))
+        for dispensed, fill in zip(found, fills, strict=True)
+        if not dispensed.supply.is_superseded  # A revised record has taken its place.
+    ]
+    combinations: Mapping[str, tuple[set[str], _Describer]] = {
+        "several_sedatives": ({"sedative"}, _describe_several_sedatives),
+        "treatment_with_opioid": ({"treatment", "opioid"}, _describe_treatment_with_opioid),
+        "opioid_with_gabapentinoid": ({"treatment", "opioid", "gabapentinoid"}, _describe_opioid_with_gabapentinoid),
     }
+    all_drugs = {drug for _, drugs in drugs_by_fill for drug in drugs}
     facts = []
-    every_drug = {drug for _, held in drugs for drug in held}
-    for code, (sorts, describe) in rules.items():
-        if not describe({drug for drug in every_drug if drug[0] in sorts}):  # then no single day has them either
+    for code, (categories, describe) in combinations.items():
+        relevant_drugs = {(category, ingredient) for category, ingredient in all_drugs if category in categories}
+        if not describe(relevant_drugs):  # If the whole history lacks the combination, so does every single day.
             continue
-        concerned = [(fill, some) for fill, held in drugs if (some := {drug for drug in held if drug[0] in sorts})]
-        if last := _last_day_together(concerned, span, describe):
-            day, text = last
-            numbers = tuple(fill.no for fill, _ in concerned if fill.starts_on <= day <= fill.ends_on)
-            facts.append(Fact(code=code, text=f"{_when(day, span)}: {text}.", fills=numbers))
+        relevant_fills = [(fill, shared) for fill, drugs in drugs_by_fill if (shared := drugs & relevant_drugs)]
+        last_use = _find_last_combined_use(relevant_fills, span, describe)
+        if last_use:
+            day, description = last_use
+            line_numbers = tuple(fill.no for fill, _ in relevant_fills if fill.starts_on <= day <= fill.ends_on)
+            facts.append(Fact(code=code, text=f"{_format_day(day, span)}: {description}.", fills=line_numbers))
     return facts
 
 
 def about_dose(mme: Assessed, span: Span, threshold: float) -> list[Fact]:
-    """Return the last daily MME of 50 or more, unless it has reached the threshold: then the indicator says it."""
-    last = next((level for level in reversed(mme.levels) if level.value >= _CAREFUL_MME), None)
-    if last is None or last.value >= threshold:
+    """Return a fact about the last daily MME of 50 or more, unless it reached the threshold and so has an indicator."""
+    # A level is a run of days with the same daily dose. The levels are oldest first.
+    last_level = next((level for level in reversed(mme.levels) if level.value >= _CAREFUL_MME), None)
+    if last_level is None or last_level.value >= threshold:
         return []
-    text = f"{_when(last.last_on, span)}: {'' if mme.is_complete else 'at least '}{last.value:g} MME a day."
+    qualifier = "" if mme.is_complete else "at least "
+    text = f"{_format_day(last_level.last_on, span)}: {qualifier}{last_level.value:g} MME a day."
     advice = f"From {_CAREFUL_MME} MME, the CDC advises to reassess and to offer naloxone."
     return [Fact(code="fifty_mme", text=f"{text} {advice}")]
 
 
 async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) -> list[Fact]:
-    """Return that animals have fills under the names and the birth date of their owner. A record may give the animal's sex."""
-    keys = {patient_key(form._replace(gender=sex, species=ANIMAL)) for form in owner for sex in "FMU"}
-    unread = Unread(tx)
-    await unread.read(form.born_on for form in owner)
-    rows = await stored_fills.of_keys(tx, keys, from_on=span.first_on, to_on=span.last_on, most=_ANIMAL_FILLS_MAX)
-    records = map(record_in, (*rows, *(row for row in unread.rows if row["species"] == ANIMAL)))
-    days = span.first_on.isoformat(), span.last_on.isoformat()
-    found = {record.key for record in records if record.patient_key in keys and days[0] <= record.filled_on <= days[1]}
-    if not found:
+    """Return a fact if animals have fills under the patient's name and birth date. ``owner`` has the patient's name variants."""
+    # A record may give the animal's sex instead of the owner's, so every sex is tried.
+    animal_keys = {patient_key(variant._replace(gender=sex, species=ANIMAL)) for variant in owner for sex in _SEX_CODES}
+    unprojected = Unread(tx)  # The newest records, which are not yet indexed by patient key.
+    await unprojected.read(variant.born_on for variant in owner)
+    projected_rows = await stored_fills.of_keys(
+        tx, animal_keys, from_on=span.first_on, to_on=span.last_on, most=_ANIMAL_FILLS_MAX
+    )
+    unprojected_rows = (row for row in unprojected.rows if row["species"] == ANIMAL)
+    first_day = span.first_on.isoformat()
+    last_day = span.last_on.isoformat()
+    fill_keys = {
+        record.key
+        for record in map(record_in, (*projected_rows, *unprojected_rows))
+        if record.patient_key in animal_keys and first_day <= record.filled_on <= last_day
+    }
+    if not fill_keys:
         return []
     text = (
-        f"Animals of an owner with this name and birth date have {counted(len(found), 'fill')} in this period. "
+        f"Animals of an owner with this name and birth date have {counted(len(fill_keys), 'fill')} in this period. "
         "They are not in this report. Search for an animal to see them."
     )
     return [Fact(code="animals_have_fills", text=text)]
 
 
-def _drugs_in(dispensed: Dispensed) -> Iterator[_Drug]:
+def _classify_drugs(dispensed: Dispensed) -> Iterator[_Drug]:
     for drug in dispensed.drugs:
         ingredient = (drug.composition.ingredient or drug.name).lower()
         if drug.is_sedative:
@@ -96,41 +120,49 @@ def _drugs_in(dispensed: Dispensed) -> Iterator[_Drug]:
             yield "opioid", ingredient
 
 
-def _last_day_together(
-    fills: Sequence[tuple[Fill, set[_Drug]]], span: Span, describe: Callable[[Collection[_Drug]], str]
+def _find_last_combined_use(
+    fills: Sequence[tuple[Fill, set[_Drug]]], span: Span, describe: _Describer
 ) -> tuple[date, str] | None:
-    """Go back through the days on which a supply ends, until ``describe`` has something to say of the drugs in use."""
-    changes: dict[date, Counter[_Drug]] = {}
+    """Return the last day on which the drugs in use form the combination, and its description.
+
+    The search goes backward in time. A drug enters the count on the last day of its supply, and leaves it on the day before
+    the first. For supplies on days 1 to 10 and 5 to 20, day 20 has one drug and day 10 has both, so day 10 is returned.
+    """
+    changes_by_day: dict[date, Counter[_Drug]] = {}
     for fill, drugs in fills:
-        first_on, last_on = max(fill.starts_on, span.first_on), min(fill.ends_on, span.last_on)
+        first_on = max(fill.starts_on, span.first_on)
+        last_on = min(fill.ends_on, span.last_on)
         if first_on <= last_on:
-            changes.setdefault(last_on, Counter()).update(drugs)
-            changes.setdefault(first_on - DAY, Counter()).subtract(drugs)
+            changes_by_day.setdefault(last_on, Counter()).update(drugs)
+            changes_by_day.setdefault(first_on - DAY, Counter()).subtract(drugs)
     in_use: Counter[_Drug] = Counter()
-    for day in sorted(changes, reverse=True):
-        in_use.update(changes[day])
-        if text := describe(+in_use):
-            return day, text
+    for day in sorted(changes_by_day, reverse=True):
+        in_use.update(changes_by_day[day])
+        description = describe(+in_use)  # The unary plus drops the drugs whose count is zero.
+        if description:
+            return day, description
     return None
 
 
-def _several_sedatives(drugs: Collection[_Drug]) -> str:
-    return f"{len(drugs)} sedatives at once ({_named(drugs, 'sedative')})" if len(drugs) > 1 else ""
+def _describe_several_sedatives(drugs: Collection[_Drug]) -> str:
+    return f"{len(drugs)} sedatives at once ({_list_ingredients(drugs, 'sedative')})" if len(drugs) > 1 else ""
 
 
-def _treatment_with_opioid(drugs: Collection[_Drug]) -> str:
-    treatment, others = _named(drugs, "treatment"), _named(drugs, "opioid")
-    return f"{treatment} with another opioid ({others})" if treatment and others else ""
+def _describe_treatment_with_opioid(drugs: Collection[_Drug]) -> str:
+    treatment = _list_ingredients(drugs, "treatment")
+    opioids = _list_ingredients(drugs, "opioid")
+    return f"{treatment} with another opioid ({opioids})" if treatment and opioids else ""
 
 
-def _opioid_with_gabapentinoid(drugs: Collection[_Drug]) -> str:
-    opioids, others = _named(drugs, "opioid", "treatment"), _named(drugs, "gabapentinoid")
-    return f"an opioid with a gabapentinoid ({opioids} with {others})" if opioids and others else ""
+def _describe_opioid_with_gabapentinoid(drugs: Collection[_Drug]) -> str:
+    opioids = _list_ingredients(drugs, "opioid", "treatment")
+    gabapentinoids = _list_ingredients(drugs, "gabapentinoid")
+    return f"an opioid with a gabapentinoid ({opioids} with {gabapentinoids})" if opioids and gabapentinoids else ""
 
 
-def _named(drugs: Collection[_Drug], *sorts: str) -> str:
-    return joined(sorted({ingredient for sort, ingredient in drugs if sort in sorts}))
+def _list_ingredients(drugs: Collection[_Drug], *categories: str) -> str:
+    return joined(sorted({ingredient for category, ingredient in drugs if category in categories}))
 
 
-def _when(day: date, span: Span) -> str:
+def _format_day(day: date, span: Span) -> str:
     return "Today" if span.is_today and day == span.last_on else f"Last on {day:%B %-d, %Y}"

@@ -1,4 +1,8 @@
-"""Describe one fill as a report shows it (rule 88)."""
+"""Build the line of a report that describes one fill, which is one dispensation of a prescription (rule 88).
+
+A fill's supply is the span of days that it covers, with its daily dose. MME is the opioid dose in morphine milligram
+equivalents. ``original(code)`` returns a field of the submitted record by its code in ASAP, the reporting format.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +26,24 @@ from store.reviews.treatments import RETURNED, RecordKey
 
 PAYMENTS: Final = MappingProxyType(
     {
-        "01": "Private pay", "02": "Medicaid", "03": "Medicare", "04": "Insurance", "05": "Military or VA",
-        "06": "Workers' compensation", "07": "Indian nations",
+        "01": "Private pay",
+        "02": "Medicaid",
+        "03": "Medicare",
+        "04": "Insurance",
+        "05": "Military or VA",
+        "06": "Workers' compensation",
+        "07": "Indian nations",
     }
-)  # fmt: skip
-_CLASSES: Final[tuple[Class, ...]] = get_args(Class)
+)
+_DRUG_CLASSES: Final[tuple[Class, ...]] = get_args(Class)
+_EXTENDED_RELEASE_PREFIX: Final = "ER "
+
+# The ASAP codes of the fields that are read from the submitted record.
+_DATE_WRITTEN: Final = "DSP03"
+_REFILLS_AUTHORIZED: Final = "DSP04"
+_DOSAGE_UNIT: Final = "DSP11"
+_PRESCRIPTION_ORIGIN: Final = "DSP12"
+_DATE_SOLD: Final = "DSP17"
 
 
 def fill_of(
@@ -39,16 +56,39 @@ def fill_of(
     is_clinical: bool,
     numbers: Mapping[RecordKey, int] = MappingProxyType({}),
 ) -> Fill:
-    """Return a fill. Only a clinical reader gets its daily amounts, and how early it was (rule 98).
+    """Return a report's line for a fill. Only a clinical reader gets the daily doses, and how early a refill was (rule 98).
 
-    ``numbers`` has the ``no`` of each fill in the report.
+    Args:
+        no: The line number.
+        one: The fill to describe.
+        identities: The report's variants of the patient's name. The line refers to one by its list number, ``no``.
+        prescribers: The report's prescribers by identifier, which the line refers to in the same way.
+        pharmacies: The report's pharmacies by identifier, likewise.
+        is_clinical: Whether the reader may see doses.
+        numbers: The line number of each fill in the report.
     """
-    record, row, value, supply = one.record, one.row, one.original, one.supply
-    name, strength, form = _names(one)
-    refills, unit = value("DSP04"), value("DSP11")
-    product = one.drugs[0] if one.drugs and supply.kind == "ndc" else None
-    mg_per_day = supply.dose.buprenorphine_mg if is_clinical and supply.dose else None
-    mme_per_day = rounded_mme(supply) if is_clinical else None
+    record = one.record
+    supply = one.supply
+    read_field = one.original
+    drug_name, strength, dosage_form = _describe_drug(one)
+    refills = read_field(_REFILLS_AUTHORIZED)
+    unit_code = read_field(_DOSAGE_UNIT)
+    product = (
+        one.drugs[0] if one.drugs and supply.kind == "ndc" else None
+    )  # Compounds and cannabis have no single product.
+
+    buprenorphine_mg_per_day = None
+    mme_per_day = None
+    daily_doses = None
+    if is_clinical:
+        if supply.dose:
+            buprenorphine_mg_per_day = supply.dose.buprenorphine_mg
+        mme_per_day = rounded_mme(supply)
+        if mme_per_day is not None and is_for_animal(one):  # The MME conversion factors apply only to people.
+            mme_per_day = None
+        if product:
+            daily_doses = _calculate_daily_doses(product, record.quantity, unit_code, record.days_supply)
+
     return Fill(
         no=no,
         identity=identities[identity_key(one)].no,
@@ -56,7 +96,7 @@ def fill_of(
         pharmacy=pharmacies[record.dispenser].no,
         filled_on=date.fromisoformat(record.filled_on),
         written_on=date.fromisoformat(record.written_on),
-        sold_on=day_in(value("DSP17")),
+        sold_on=day_in(read_field(_DATE_SOLD)),
         starts_on=supply.starts_on,
         ends_on=supply.ends_on,
         prescription_number=record.prescription_number,
@@ -64,90 +104,94 @@ def fill_of(
         refills_authorized=int(refills) if refills.isdecimal() else None,
         partial_fill=record.partial_fill,
         quantity=record.quantity,
-        unit=UNIT_NAMES.get(unit) or (unit_of(product) if product else ""),
+        unit=UNIT_NAMES.get(unit_code) or (unit_of(product) if product else ""),
         days_supply=record.days_supply,
-        payment=PAYMENTS.get(row["payment_type"], "Other"),
-        marks=_marks(one),
-        drug=name,
+        payment=PAYMENTS.get(one.row["payment_type"], "Other"),
+        marks=_collect_flags(one),
+        drug=drug_name,
         strength=strength,
-        form=form,
-        schedule=_schedule(one),
-        ndc=row["product_id"],
-        drug_class=next((name for name in _CLASSES if supply.holds(name)), "other"),
-        mme_per_day=None if mme_per_day is None or is_for_animal(one) else mme_per_day,
-        mg_per_day=None if mg_per_day is None else round(float(mg_per_day), 2),
-        origin=value("DSP12"),
+        form=dosage_form,
+        schedule=_find_strictest_schedule(one),
+        ndc=one.row["product_id"],
+        drug_class=next((drug_class for drug_class in _DRUG_CLASSES if supply.holds(drug_class)), "other"),
+        mme_per_day=mme_per_day,
+        mg_per_day=None if buprenorphine_mg_per_day is None else round(float(buprenorphine_mg_per_day), 2),
+        origin=read_field(_PRESCRIPTION_ORIGIN),
         route=product.route if product else "",
-        days_early=supply.days_early if is_clinical else None,
-        days_saved=supply.days_saved if is_clinical else None,
-        daily_doses=_daily_doses(product, record.quantity, unit, record.days_supply)
-        if is_clinical and product
-        else None,
+        days_early=supply.days_early if is_clinical else None,  # What was left of the previous supply.
+        days_saved=supply.days_saved if is_clinical else None,  # What was left of all earlier supplies.
+        daily_doses=daily_doses,
         is_device=supply.is_device or None,
-        same_as=numbers.get(supply.same_as) if supply.same_as else None,
+        same_as=numbers.get(supply.same_as) if supply.same_as else None,  # The line that may be the same fill.
         is_compound=supply.kind == "compound",
         is_sedative=any(drug.is_sedative for drug in one.drugs),
-        is_unknown=supply.is_unknown,
+        is_unknown=supply.is_unknown,  # The drug, or an ingredient of it, is not in the drug table.
     )
 
 
-@lru_cache(maxsize=4096)  # refills repeat their dose
-def _daily_doses(product: Drug, quantity: str, quantity_unit: str, days: int) -> tuple[DailyDose, ...] | None:
+@lru_cache(maxsize=4096)  # Refills repeat their dose.
+def _calculate_daily_doses(product: Drug, quantity: str, quantity_unit: str, days: int) -> tuple[DailyDose, ...] | None:
     amounts = daily_amounts(product, quantity, quantity_unit, days)
     doses = (DailyDose(ingredient=name, amount=round(float(amount), 3), unit=unit) for name, amount, unit in amounts)
     return tuple(doses) or None
 
 
-def _marks(one: Dispensed) -> tuple[str, ...]:
-    """Return the stored marks. A fill also names the values that it lacks or that are in doubt."""
-    marks = [mark.partition(":")[0] for mark in one.row["marks"].split() if mark != RETURNED]
-    if IMPORTED in marks and not iso_date(one.original("DSP03")):
-        marks.append("written_on_unknown")
-    if not one.record.days_supply:
-        marks.append("days_supply_unknown")
-    if one.supply.is_doubted:
-        marks.append("days_supply_doubted")
-    if one.supply.same_as:
-        marks.append("possible_duplicate")
-    if one.supply.is_repeat:
-        marks.append("repeat")
-    if one.supply.is_superseded:
-        marks.append("superseded")
-    if one.supply.is_clinic_methadone:
-        marks.append("treatment_program")
-    return tuple(marks)
+def _collect_flags(fill: Dispensed) -> tuple[str, ...]:
+    """Return the stored flags of a fill, without their details, and a flag for each missing or questionable value."""
+    flags = [flag.partition(":")[0] for flag in fill.row["marks"].split() if flag != RETURNED]
+    if IMPORTED in flags and not iso_date(fill.original(_DATE_WRITTEN)):
+        flags.append("written_on_unknown")
+    if not fill.record.days_supply:
+        flags.append("days_supply_unknown")
+    if fill.supply.is_doubted:  # The days' supply is implausibly long.
+        flags.append("days_supply_doubted")
+    if fill.supply.same_as:
+        flags.append("possible_duplicate")
+    if fill.supply.is_repeat:  # Its possible duplicate counts for both.
+        flags.append("repeat")
+    if fill.supply.is_superseded:  # A revision with another quantity counts instead.
+        flags.append("superseded")
+    if fill.supply.is_clinic_methadone:
+        flags.append("treatment_program")
+    return tuple(flags)
 
 
 def is_for_animal(one: Dispensed) -> bool:
-    """Tell whether a fill is an animal's. Its name says so too, because the species is optional."""
+    """Return whether the fill ``one`` is for an animal. An animal's name also shows that, because the species is optional."""
     return animal_in(one.row["species"], one.original) is not None
 
 
-def _names(one: Dispensed) -> tuple[str, str, str]:
-    """Return name, strength and form as a doctor reads them: Methylphenidate ER, 36 mg, tablet."""
-    kind, number = one.supply.kind, one.record.product_id
-    if kind == "cannabis":
+def _describe_drug(fill: Dispensed) -> tuple[str, str, str]:
+    """Return the name, strength and dosage form as a doctor reads them: Methylphenidate ER, 36 mg, tablet."""
+    product_id = fill.record.product_id
+    unmonitored_names = fill.known.unmonitored  # The names of products without a monitored substance, by NDC.
+    if fill.supply.kind == "cannabis":
         return "Cannabis", "", ""
-    if kind == "compound":
-        parts = [drug.composition.ingredient or drug.name for drug in one.drugs]
-        parts += ["unknown drugs"] if one.supply.is_unknown else []
-        parts = parts or [one.known.unmonitored[ndc] for ndc in one.record.products]
-        return f"Compound of {' and '.join(dict.fromkeys(parts))}", "", "compound"
-    if one.supply.is_unknown:
-        return f"Unknown drug {f'({one.drugs[0].name})' if one.drugs else number}".strip(), "", ""
-    if not one.drugs:
-        return one.known.unmonitored[number] or f"Drug {number}", "", ""
-    drug = one.drugs[0]
-    ingredient, strength, form = drug.composition
-    if not ingredient:
-        return drug.name, strength, form
-    name = ingredient[:1].upper() + ingredient[1:]
-    return (f"{name} ER", strength, form[3:]) if form.startswith("ER ") else (name, strength, form)
+    if fill.supply.kind == "compound":
+        ingredients = [drug.composition.ingredient or drug.name for drug in fill.drugs]
+        if fill.supply.is_unknown:
+            ingredients.append("unknown drugs")
+        if not ingredients:
+            ingredients = [unmonitored_names[ndc] for ndc in fill.record.products]
+        return f"Compound of {' and '.join(dict.fromkeys(ingredients))}", "", "compound"
+    if fill.supply.is_unknown:
+        hint = f"({fill.drugs[0].name})" if fill.drugs else product_id
+        return f"Unknown drug {hint}".strip(), "", ""
+    if not fill.drugs:
+        return unmonitored_names[product_id] or f"Drug {product_id}", "", ""
+
+    drug = fill.drugs[0]
+    ingredient, strength, dosage_form = drug.composition
+    name = ingredient[:1].upper() + ingredient[1:] if ingredient else drug.name
+    if ingredient and dosage_form.startswith(_EXTENDED_RELEASE_PREFIX):
+        name = f"{name} ER"
+        dosage_form = dosage_form.removeprefix(_EXTENDED_RELEASE_PREFIX)
+    return name, strength, dosage_form
 
 
-def _schedule(one: Dispensed) -> str:
-    """Return the strictest schedule. For what the drug table does not know, the record's own word counts."""
-    schedules = {drug.schedule for drug in one.drugs if drug.schedule}
-    if one.supply.is_unknown or one.supply.kind == "cannabis":
-        schedules |= stated_schedules(one.record, one.row["original"], one.original, one.known)
+def _find_strictest_schedule(fill: Dispensed) -> str:
+    """Return the strictest controlled substance schedule. If the drug table lacks the drug, the submitted schedule counts."""
+    schedules = {drug.schedule for drug in fill.drugs if drug.schedule}
+    if fill.supply.is_unknown or fill.supply.kind == "cannabis":
+        schedules |= stated_schedules(fill.record, fill.row["original"], fill.original, fill.known)
     return min(schedules, default="")

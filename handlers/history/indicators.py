@@ -1,4 +1,8 @@
-"""Turn the assessment of a patient into the indicators of a report (rules 92, 93)."""
+"""Turn a patient's risk assessment into the indicators of a report (rules 92, 93).
+
+An assessment (``Assessed``) is the result of one risk rule. An indicator is a run of days on which the rule's threshold was
+reached. MME is the opioid dose in morphine milligram equivalents.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +15,17 @@ from handlers.reviews.supply import Supply, daily_mme
 from messages.history_report import Assessment, Indicator, Thresholds
 from store.reviews.treatments import RecordKey
 
-_CUSTOMARY: Final = {"alert_daily_mme": 90, "alert_prescribers": 5, "alert_dispensers": 5}
-"""A report shows indicators also where the site sends no alerts by e-mail. Then these thresholds are used."""
+_DEFAULT_THRESHOLDS: Final = {"alert_daily_mme": 90, "alert_prescribers": 5, "alert_dispensers": 5}
+"""A report shows indicators even if the site has switched off the email alerts. These thresholds then apply."""
 
 
 def report_policy(policy: Policy) -> Policy:
     """Return the policy with every clinical alert switched on."""
-    missing = {name: number for name, number in _CUSTOMARY.items() if not getattr(policy, name)}
-    if policy.alert_prescribers or policy.alert_dispensers:  # the site may have chosen to count only one of them
-        missing = {name: number for name, number in missing.items() if name == "alert_daily_mme"}
-    return policy.model_copy(update={**missing, "alert_opioid_with_benzodiazepine": True})
+    defaults = {name: threshold for name, threshold in _DEFAULT_THRESHOLDS.items() if not getattr(policy, name)}
+    if policy.alert_prescribers or policy.alert_dispensers:  # The site may have chosen to count only one of them.
+        defaults.pop("alert_prescribers", None)
+        defaults.pop("alert_dispensers", None)
+    return policy.model_copy(update={**defaults, "alert_opioid_with_benzodiazepine": True})
 
 
 def thresholds_of(policy: Policy) -> Thresholds:
@@ -34,31 +39,33 @@ def thresholds_of(policy: Policy) -> Thresholds:
 
 
 def rounded_mme(supply: Supply) -> float | None:
-    """Return the daily amount of an opioid as a report shows it. None: unknown, or no opioid."""
+    """Return the daily MME as a report shows it, or None if it is unknown or the drug is not an opioid."""
     mme = daily_mme(supply) if supply.holds("opioid") else None
     return None if mme is None else round(float(mme), 1)
 
 
 def indicators_in(assessed: Iterable[Assessed], numbers: Mapping[RecordKey, int], policy: Policy) -> list[Indicator]:
-    """Return each time in which a threshold was reached: the latest first."""
+    """Return an indicator for each time that a threshold was reached, latest first. ``numbers`` are the fills' line numbers."""
     thresholds = {"prescribers_and_dispensers": policy.alert_prescribers, "daily_mme": policy.alert_daily_mme}
-    found = [
+    indicators = [
         Indicator(
-            rule=one.rule,
-            day=time.first_on,
-            last_day=time.last_on,
-            value=time.value,
-            threshold=thresholds.get(one.rule, 1),
-            fills=tuple(sorted(numbers[cause.key] for cause in time.causes)),
+            rule=assessment.rule,
+            day=episode.first_on,
+            last_day=episode.last_on,
+            value=episode.value,
+            threshold=thresholds.get(assessment.rule, 1),  # One day of an opioid with a benzodiazepine is enough.
+            fills=tuple(sorted(numbers[supply.key] for supply in episode.causes)),
         )
-        for one in assessed
-        for time in one.times
+        for assessment in assessed
+        for episode in assessment.times
     ]
-    return sorted(found, key=lambda one: one.day)[::-1]
+    indicators.sort(key=lambda indicator: indicator.day)
+    indicators.reverse()  # Unlike sorting with `reverse=True`, this also reverses the indicators of one day.
+    return indicators
 
 
 def assessment_of(one: Assessed) -> Assessment:
-    """Return an assessment as a report has it."""
+    """Return the assessment ``one`` as a report shows it."""
     pharmacies = one.dispensers if one.rule == "prescribers_and_dispensers" else None
     return Assessment(
         rule=one.rule, result=one.result, highest=one.highest, pharmacies=pharmacies, is_complete=one.is_complete

@@ -1,4 +1,8 @@
-"""Collect what only administrators and the patient see: who looked, and alerts of users (rules 28, 104, 124)."""
+"""Collect who accessed a patient's records, and the alerts that users posted about the patient (rules 28, 104, 124).
+
+Only administrators and, for accesses, the patient see these. A patient key is a hash of the patient's identifying details.
+A patient ID is that key, followed by a suffix if several persons share the key.
+"""
 
 from __future__ import annotations
 
@@ -15,74 +19,93 @@ from handlers.program.policy import Policy
 from messages.history import Criteria
 from messages.history_report import Access, PostedAlert
 from store.contract import Transaction, as_moment
+from store.fill_rows import read_fill_patient
 from store.history import releases, searches
 from store.history.searches import Search, Span
 from store.patients import alerts, patients
 
 _ACCESS_MAX: Final = 2000
-_NO_PART: Final = "-"
-"""Behind a key, this selects only what names the key alone."""
+_NO_SUFFIX: Final = "-"
+"""No real suffix begins with this, so a key that is followed by it matches only the bare key."""
+_SEX_CODES: Final = ("F", "M", "U")
 
 
 async def who_looked(
     tx: Transaction, people: Collection[str], policy: Policy, *, is_for_patient: bool
 ) -> tuple[Access, ...]:
-    """Return who got these patients' fills, newest first. Patients do not learn of open investigations (rule 104)."""
-    ids = await _ids_of(tx, people)
-    return tuple(
-        Access(
-            at=as_moment(row["released_at"]).astimezone(policy.zone),
-            name=row["name"],
-            role=row["role"],
-            on_behalf_of=row["on_behalf_of"],
-        )
-        for row in await releases.of_keys(tx, {one[:KEY_DIGITS] for one in ids}, most=_ACCESS_MAX)
-        if _is_one_of(row["patient_id"], ids) and not (is_for_patient and row["open_cases"])
-    )
+    """Return who got the fills of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
+    all_ids = await _find_equivalent_ids(tx, people)
+    accesses = []
+    for row in await releases.of_keys(tx, _extract_patient_keys(all_ids), most=_ACCESS_MAX):
+        if not _matches_any_id(row["patient_id"], all_ids):
+            continue
+        if is_for_patient and row["open_cases"]:
+            continue
+        released_at = as_moment(row["released_at"]).astimezone(policy.zone)
+        accesses.append(Access(at=released_at, name=row["name"], role=row["role"], on_behalf_of=row["on_behalf_of"]))
+    return tuple(accesses)
 
 
 async def searches_for(tx: Transaction, typed: Criteria, people: Collection[str], span: Span) -> list[Search]:
-    """Return the searches that got or offered these patients, and those that named them and got nobody's fills.
+    """Return the searches that released or listed these patients, and those that named them but released no fills.
 
-    Without ``people``, only the typed name counts. A search for that name may then have got anybody's fills.
+    ``typed`` is what the auditor searched for, and ``people`` are the patient IDs that were found. If there are none, only the
+    typed name counts, and a search for that name is returned no matter whose fills it released.
     """
     born_on = typed.date_of_birth.isoformat()
-    spellings = {form_of_names(typed.last_name, typed.first_name, born_on, "", "")}
+    name_variants = {_build_name_variant(typed.last_name, typed.first_name, born_on)}
     if people:
-        ids, unread = await _ids_of(tx, people), Unread(tx)
-        await unread.read([born_on])
-        known = await known_with(unread, {patient_id[:KEY_DIGITS] for patient_id in people})
-        written = {tuple(entry.row[6:9]) for entry in entries_of(people, known)}
-        spellings = {form_of_names(last, first, day, "", "") for last, first, day in written} or spellings
-    else:  # `review.requested` is stored under a key, also for somebody without fills
-        ids = {patient_key(Person(typed.last_name, typed.first_name, born_on, sex, typed.zip or "")) for sex in "FMU"}
-    found: dict[int, Search] = {}
-    for key in sorted({patient_id[:KEY_DIGITS] for patient_id in ids}):
-        under_key = await searches.by_key(tx, key, span)
-        found |= {search.seq: search for search in under_key if _is_one_of(search.patient_id, ids)}
-    for day in sorted({form.born_on for form in spellings}):
-        for search in await searches.by_birth_date(tx, day, span):
-            if people and search.patient_ids:  # the report says who was meant
-                is_meant = any(_is_one_of(patient_id, ids) for patient_id in search.patient_ids)
+        all_ids = await _find_equivalent_ids(tx, people)
+        name_variants = await _load_name_variants(tx, people, born_on) or name_variants
+    else:  # A `review.requested` message is stored under a patient key, even for somebody without fills.
+        persons = [Person(typed.last_name, typed.first_name, born_on, sex, typed.zip or "") for sex in _SEX_CODES]
+        all_ids = {patient_key(person) for person in persons}
+
+    searches_by_seq: dict[int, Search] = {}  # A search can be found both ways; its sequence number identifies it.
+    for key in sorted(_extract_patient_keys(all_ids)):
+        for search in await searches.by_key(tx, key, span):
+            if _matches_any_id(search.patient_id, all_ids):
+                searches_by_seq[search.seq] = search
+    for birth_date in sorted({variant.born_on for variant in name_variants}):
+        for search in await searches.by_birth_date(tx, birth_date, span):
+            if people and search.patient_ids:  # The search released a report, which shows who was meant.
+                is_about_patient = any(_matches_any_id(patient_id, all_ids) for patient_id in search.patient_ids)
             else:
-                is_meant = _has_name(search, spellings)
-            if is_meant:
-                found[search.seq] = search
-    return [*found.values()]
+                is_about_patient = _has_similar_name(search, name_variants)
+            if is_about_patient:
+                searches_by_seq[search.seq] = search
+    return list(searches_by_seq.values())
 
 
-def _has_name(search: Search, spellings: Collection[Form]) -> bool:
-    """Return whether the user typed one of these names, perhaps with a slip or in a short form."""
-    typed = [
-        form_of_names(name.last_name, name.first_name, name.date_of_birth.isoformat(), "", "")
-        for name in typed_names(search)
-    ]
-    return any("other" not in compare(form, spelling, Counts()).levels[:2] for form in typed for spelling in spellings)
+async def _load_name_variants(tx: Transaction, patient_ids: Collection[str], born_on: str) -> set[Form]:
+    """Return each name and birth date in the patients' records, including the records that await projection."""
+    unprojected = Unread(tx)
+    await unprojected.read([born_on])
+    persons = await known_with(unprojected, _extract_patient_keys(patient_ids))
+    reported = {read_fill_patient(entry.row) for entry in entries_of(patient_ids, persons)}
+    return {_build_name_variant(patient.last_name, patient.first_name, patient.born_on) for patient in reported}
+
+
+def _build_name_variant(last_name: str, first_name: str, born_on: str) -> Form:
+    """Return a name and birth date, without any other detail, in the form that patient matching compares."""
+    return form_of_names(last_name, first_name, born_on, "", "")
+
+
+def _has_similar_name(search: Search, name_variants: Collection[Form]) -> bool:
+    """Return whether the user typed one of these names, perhaps with a typo or in a short form."""
+    for name in typed_names(search):
+        typed_variant = _build_name_variant(name.last_name, name.first_name, name.date_of_birth.isoformat())
+        for variant in name_variants:
+            # The comparison has a level of agreement for each field, beginning with the two names. "other" means none.
+            last_name_level, first_name_level, *_ = compare(typed_variant, variant, Counts()).levels
+            if "other" not in (last_name_level, first_name_level):
+                return True
+    return False
 
 
 async def posted_alerts(tx: Transaction, people: Collection[str], policy: Policy) -> tuple[PostedAlert, ...]:
-    """Return the alerts that users posted about these patients, newest first (rule 28)."""
-    ids = await _ids_of(tx, people)
+    """Return the alerts that users posted about these patient IDs, newest first (rule 28)."""
+    all_ids = await _find_equivalent_ids(tx, people)
     return tuple(
         PostedAlert(
             posted_at=as_moment(row["posted_at"]).astimezone(policy.zone),
@@ -90,20 +113,29 @@ async def posted_alerts(tx: Transaction, people: Collection[str], policy: Policy
             concern=row["concern"],
             text=row["text"],
         )
-        for row in await alerts.of_keys(tx, {one[:KEY_DIGITS] for one in ids})
-        if _is_one_of(row["patient_key"] + row["part"], ids)
+        for row in await alerts.of_keys(tx, _extract_patient_keys(all_ids))
+        if _matches_any_id(row["patient_key"] + row["part"], all_ids)  # The column "part" is the ID's suffix.
     )
 
 
-async def _ids_of(tx: Transaction, people: Collection[str]) -> set[str]:
-    """Return all ids that stand for these patients now."""
-    decided = {(await patients.resolve(tx, *key_and_part(one)))[1] for one in people}
-    merged = {one for ids in (await patients.keys_of(tx, decided)).values() for one in ids}
-    if not decided.issuperset(people):  # namesakes and animals have only a part of what their keys have
-        merged = {one + _NO_PART for one in merged}
-    return {*people, *merged, *(await owned_by(tx, people)).ids}
+async def _find_equivalent_ids(tx: Transaction, patient_ids: Collection[str]) -> set[str]:
+    """Return all IDs that currently stand for these patients, including the IDs that were merged into theirs."""
+    current_ids = set()
+    for patient_id in patient_ids:
+        _, current_id = await patients.resolve(tx, *key_and_part(patient_id))
+        current_ids.add(current_id)
+    ids_by_patient = await patients.keys_of(tx, current_ids)
+    merged_ids = {merged_id for ids in ids_by_patient.values() for merged_id in ids}
+    if not current_ids.issuperset(patient_ids):  # Namesakes and animals own only some of the records under their keys.
+        merged_ids = {merged_id + _NO_SUFFIX for merged_id in merged_ids}
+    ownership = await owned_by(tx, patient_ids)
+    return {*patient_ids, *merged_ids, *ownership.ids}
 
 
-def _is_one_of(patient_id: str, ids: Iterable[str]) -> bool:
-    """Tell whether an id names one of these patients. An id without a part stands for all persons who share the key."""
-    return any(one.startswith(patient_id) or patient_id.startswith(one) for one in ids)
+def _extract_patient_keys(patient_ids: Iterable[str]) -> set[str]:
+    return {patient_id[:KEY_DIGITS] for patient_id in patient_ids}
+
+
+def _matches_any_id(patient_id: str, ids: Iterable[str]) -> bool:
+    """Return whether an ID names one of these patients. An ID without a suffix stands for all persons who share the key."""
+    return any(other_id.startswith(patient_id) or patient_id.startswith(other_id) for other_id in ids)

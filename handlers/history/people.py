@@ -1,14 +1,19 @@
-"""Describe the patient, the prescribers and the pharmacies of a report, as the newest records do."""
+"""Describe the patient, the prescribers and the pharmacies of a report, using their newest records.
+
+A fill is one dispensation, and an identity is one way in which pharmacies wrote the patient's name, birth date and ZIP code.
+``fill.original(code)`` returns a field of the submitted record by its code in ASAP, the format in which pharmacies report.
+DEA, NPI and NCPDP numbers are the national identifiers of prescribers and pharmacies.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, timedelta
 from functools import lru_cache
+from typing import Final
 
 from handlers.dispensing.deadlines import owed_after
 from handlers.history.supplies import Dispensed
-from handlers.patients.keys import Person
 from handlers.patients.names import repaired
 from handlers.patients.namesakes import animal_in, middle_words
 from handlers.patients.originals import Original
@@ -20,126 +25,182 @@ from store.dispensing import dispensers, registrants
 from store.dispensing.registrants import written_address
 
 Written = tuple[str, str, str, str, str, str | None]
-"""One written form of a patient: last name, first name, birth date, ZIP code, middle name, and the name of an animal."""
+"""The key of an identity: last name, first name, birth date, ZIP code, middle name, and an animal's name or None."""
+
+# The ASAP codes of the patient's and the prescriber's fields.
+_PATIENT_MIDDLE_NAME: Final = "PAT09"
+_PATIENT_ADDRESS_1: Final = "PAT12"
+_PATIENT_ADDRESS_2: Final = "PAT13"
+_PATIENT_CITY: Final = "PAT14"
+_PATIENT_STATE: Final = "PAT15"
+_PRESCRIBER_LAST_NAME: Final = "PRE05"
+_PRESCRIBER_FIRST_NAME: Final = "PRE06"
+_PRESCRIBER_MIDDLE_NAME: Final = "PRE07"
+_PRESCRIBER_PHONE: Final = "PRE08"
+_PRESCRIBER_ADDRESS_1: Final = "PRE11"
+_PRESCRIBER_ADDRESS_2: Final = "PRE12"
+_PRESCRIBER_CITY: Final = "PRE13"
+_PRESCRIBER_STATE: Final = "PRE14"
+_PRESCRIBER_ZIP: Final = "PRE15"
 
 
 def identity_key(one: Dispensed) -> Written:
-    """Return the written form of the patient in a record. Case does not count."""
-    return _written(one.row[6:12], one.original("PAT09"), animal_in(one.row["species"], one.original))
+    """Return the key of the patient's identity in the fill ``one``. Case is ignored."""
+    row = one.row
+    # This runs twice for every fill of a report, so it reads the columns directly instead of building a ``FillPatient``.
+    return _normalize_identity(
+        row["patient_last_name"],
+        row["patient_first_name"],
+        row["patient_born_on"],
+        row["patient_zip"],
+        one.original(_PATIENT_MIDDLE_NAME),
+        animal_in(row["species"], one.original),
+    )
 
 
-@lru_cache(maxsize=256)  # the fills of a history have the same person
-def _written(columns: tuple[str, ...], middle_name: str, animal: str | None) -> Written:
-    person = Person(*columns)
-    names = repaired(person.last_name).strip().upper(), repaired(person.first_name).strip().upper()
-    return *names, person.born_on, person.zip.strip()[:5], _middle_name(middle_name).upper(), animal and animal.upper()
+@lru_cache(maxsize=256)  # The fills of a report repeat the same patient.
+def _normalize_identity(
+    last_name: str, first_name: str, born_on: str, zip_code: str, middle_name: str, animal_name: str | None
+) -> Written:
+    return (
+        repaired(last_name).strip().upper(),
+        repaired(first_name).strip().upper(),
+        born_on,
+        zip_code.strip()[:5],
+        _clean_middle_name(middle_name).upper(),
+        animal_name and animal_name.upper(),
+    )
 
 
-def _middle_name(written: str) -> str:
-    return repaired(written) if middle_words(written) else ""
+def _clean_middle_name(reported_name: str) -> str:
+    """Return a middle name for display, or an empty string if the field holds no real name."""
+    return repaired(reported_name) if middle_words(reported_name) else ""
 
 
 def identities_of(found: Sequence[Dispensed]) -> dict[Written, Identity]:
-    """Return all written forms of the patient. The newest has number 1."""
-    forms: dict[Written, list[str]] = {}
-    for one in found:
-        forms.setdefault(identity_key(one), []).append(one.record.filled_on)
-    return {
-        form: Identity(
+    """Return the patient's identities in the fills ``found``, which are newest first. The newest identity has number 1."""
+    fill_dates_by_key: dict[Written, list[str]] = {}
+    for fill in found:
+        fill_dates_by_key.setdefault(identity_key(fill), []).append(fill.record.filled_on)
+    identities = {}
+    for number, (key, fill_dates) in enumerate(fill_dates_by_key.items(), start=1):
+        last_name, first_name, born_on, zip_code, middle_name, animal_name = key
+        identities[key] = Identity(
             no=number,
-            last_name=form[0],
-            first_name=form[1],
-            date_of_birth=date.fromisoformat(form[2]),
-            zip=form[3],
-            first_fill_on=date.fromisoformat(min(days)),
-            last_fill_on=date.fromisoformat(max(days)),
-            middle_name=form[4],
-            animal_name=form[5],
+            last_name=last_name,
+            first_name=first_name,
+            date_of_birth=date.fromisoformat(born_on),
+            zip=zip_code,
+            first_fill_on=date.fromisoformat(min(fill_dates)),
+            last_fill_on=date.fromisoformat(max(fill_dates)),
+            middle_name=middle_name,
+            animal_name=animal_name,
         )
-        for number, (form, days) in enumerate(forms.items(), start=1)
-    }
+    return identities
 
 
 def reported_patient(
     newest: Dispensed, identities: Sequence[Identity], similar: Sequence[Similar] | None, today: date
 ) -> ReportedPatient:
-    """Return the patient as the newest record describes them."""
-    row, value = newest.row, newest.original
+    """Return the patient as the newest fill describes them. ``similar`` are other persons who may be the same patient."""
+    row = newest.row
+    read_field = newest.original
     born_on = date.fromisoformat(row["patient_born_on"])
+    age = today.year - born_on.year
+    if (today.month, today.day) < (born_on.month, born_on.day):
+        age -= 1
+    middle_name = _clean_middle_name(read_field(_PATIENT_MIDDLE_NAME))
+    if not middle_name:
+        middle_name = _find_first_nonempty(identity.middle_name for identity in identities)
+    street = written_address(read_field(_PATIENT_ADDRESS_1), read_field(_PATIENT_ADDRESS_2))
     return ReportedPatient(
         last_name=repaired(row["patient_last_name"]),
         first_name=repaired(row["patient_first_name"]),
-        middle_name=_middle_name(value("PAT09"))
-        or next((one.middle_name for one in identities if one.middle_name), ""),
+        middle_name=middle_name,
         date_of_birth=born_on,
-        age=today.year - born_on.year - ((today.month, today.day) < (born_on.month, born_on.day)),
+        age=age,
         gender=row["patient_gender"],
-        street=repaired(written_address(value("PAT12"), value("PAT13"))),
-        town=repaired(value("PAT14")),
-        state=value("PAT15"),
+        street=repaired(street),
+        town=repaired(read_field(_PATIENT_CITY)),
+        state=read_field(_PATIENT_STATE),
         zip=row["patient_zip"],
         identities=tuple(identities),
         similar=None if similar is None else tuple(similar),
-        animal_name=animal_in(row["species"], value),
+        animal_name=animal_in(row["species"], read_field),
     )
 
 
 def prescribers_of(found: Sequence[Dispensed]) -> dict[str, Prescriber]:
-    """Return the prescribers by their number. Each particular comes from the newest record that has it."""
-    groups: dict[str, list[Dispensed]] = {}
-    for one in found:
-        groups.setdefault(one.record.prescriber, []).append(one)
-    return {number: _prescriber(place, group) for place, (number, group) in enumerate(groups.items(), start=1)}
+    """Return the prescribers of the fills ``found``, by identifier. Each detail comes from the newest fill that has it."""
+    fills_by_prescriber: dict[str, list[Dispensed]] = {}
+    for fill in found:
+        fills_by_prescriber.setdefault(fill.record.prescriber, []).append(fill)
+    return {
+        identifier: _describe_prescriber(number, fills)
+        for number, (identifier, fills) in enumerate(fills_by_prescriber.items(), start=1)
+    }
 
 
-def _prescriber(no: int, found: Sequence[Dispensed]) -> Prescriber:
-    originals = [one.original for one in found]
-    with_address = (one for one in originals if one("PRE11") or one("PRE13"))  # only ASAP 5.0 has it
-    named = next((one for one in originals if _name(one)), originals[0])
+def _describe_prescriber(number: int, fills: Sequence[Dispensed]) -> Prescriber:
+    originals = [fill.original for fill in fills]
+    named_original = next((original for original in originals if _format_prescriber_name(original)), originals[0])
+    addresses = (
+        _format_prescriber_address(original)
+        for original in originals
+        if original(_PRESCRIBER_ADDRESS_1) or original(_PRESCRIBER_CITY)  # Only ASAP 5.0 has the address.
+    )
     return Prescriber(
-        no=no,
-        name=_name(named),
-        last_name=named("PRE05"),
-        first_name=named("PRE06"),
-        middle_name=named("PRE07"),
-        phone=_first(one("PRE08") for one in originals),
-        address=_first(
-            written_address(*(one(f"PRE{number}") for number in (11, 12, 13)), _region(one)) for one in with_address
-        ),
-        dea=_first(one.row["prescriber_dea"] for one in found) or None,
-        npi=_first(one.row["prescriber_npi"] for one in found) or None,
+        no=number,
+        name=_format_prescriber_name(named_original),
+        last_name=named_original(_PRESCRIBER_LAST_NAME),
+        first_name=named_original(_PRESCRIBER_FIRST_NAME),
+        middle_name=named_original(_PRESCRIBER_MIDDLE_NAME),
+        phone=_find_first_nonempty(original(_PRESCRIBER_PHONE) for original in originals),
+        address=_find_first_nonempty(addresses),
+        dea=_find_first_nonempty(fill.row["prescriber_dea"] for fill in fills) or None,
+        npi=_find_first_nonempty(fill.row["prescriber_npi"] for fill in fills) or None,
     )
 
 
-def _name(one: Original) -> str:
-    return " ".join(part for part in (one("PRE06"), one("PRE07"), one("PRE05")) if part)
+def _format_prescriber_name(original: Original) -> str:
+    names = original(_PRESCRIBER_FIRST_NAME), original(_PRESCRIBER_MIDDLE_NAME), original(_PRESCRIBER_LAST_NAME)
+    return " ".join(name for name in names if name)
 
 
-def _region(one: Original) -> str:
-    return f"{one('PRE14')} {one('PRE15')}".strip()
+def _format_prescriber_address(original: Original) -> str:
+    state_and_zip = f"{original(_PRESCRIBER_STATE)} {original(_PRESCRIBER_ZIP)}".strip()
+    return written_address(
+        original(_PRESCRIBER_ADDRESS_1), original(_PRESCRIBER_ADDRESS_2), original(_PRESCRIBER_CITY), state_and_zip
+    )
 
 
-def _first(texts: Iterable[str]) -> str:
+def _find_first_nonempty(texts: Iterable[str]) -> str:
     return next((text for text in texts if text), "")
 
 
 async def pharmacies_of(tx: Transaction, found: Sequence[Dispensed]) -> dict[str, Pharmacy]:
-    """Return the pharmacies by their number, from their newest file and from the register (rule 42)."""
-    numbers = list(dict.fromkeys(one.record.dispenser for one in found))
-    said = await registrants.among(tx, numbers)
-    registered = await dispensers.by_number(tx, numbers) or {}
+    """Return the pharmacies of the fills ``found``, by identifier (rule 42).
+
+    What a pharmacy reported about itself in its newest file takes precedence over the program's register of dispensers.
+    """
+    identifiers = list(dict.fromkeys(fill.record.dispenser for fill in found))
+    self_reported = await registrants.among(tx, identifiers)
+    register = await dispensers.by_number(tx, identifiers) or {}
     pharmacies = {}
-    for no, number in enumerate(numbers, start=1):
-        own, known = said.get(number), registered.get(number)
-        pharmacies[number] = Pharmacy(
-            no=no,
-            name=(own and own.name) or (known and known.name) or f"Pharmacy {number}",
-            phone=own.phone if own else "",
-            address=own.address if own else "",
-            dea=(own and own.dea) or (known and known.dea) or None,
-            npi=(own and own.npi) or (known and known.npi) or None,
-            ncpdp=(known and known.ncpdp) or (number if len(number) == NCPDP_LENGTH else None),
-            reported_to=date.fromisoformat(known.covered_to) if known and known.covered_to else None,
+    for number, identifier in enumerate(identifiers, start=1):
+        reported = self_reported.get(identifier)
+        registered = register.get(identifier)
+        fallback_ncpdp = identifier if len(identifier) == NCPDP_LENGTH else None
+        reported_through = registered.covered_to if registered else None
+        pharmacies[identifier] = Pharmacy(
+            no=number,
+            name=(reported and reported.name) or (registered and registered.name) or f"Pharmacy {identifier}",
+            phone=reported.phone if reported else "",
+            address=reported.address if reported else "",
+            dea=(reported and reported.dea) or (registered and registered.dea) or None,
+            npi=(reported and reported.npi) or (registered and registered.npi) or None,
+            ncpdp=(registered and registered.ncpdp) or fallback_ncpdp,
+            reported_to=date.fromisoformat(reported_through) if reported_through else None,
         )
     return pharmacies
 
@@ -147,24 +208,33 @@ async def pharmacies_of(tx: Transaction, found: Sequence[Dispensed]) -> dict[str
 async def with_duties(
     tx: Transaction, pharmacies: Mapping[str, Pharmacy], policy: Policy, today: date
 ) -> dict[str, Pharmacy]:
-    """Return the pharmacies so that none seems to owe a day before the first day of duty, or after it closed (rule 42)."""
-    return {
-        number: one.model_copy(update={"reported_to": await _reported_to(tx, number, one.reported_to, policy, today)})
-        for number, one in pharmacies.items()
-    }
+    """Adjust each "reported through" date, so that no pharmacy seems late for days that it need not report (rule 42).
+
+    Those are the days before reporting to this system became mandatory, and the days after the pharmacy closed.
+    """
+    adjusted = {}
+    for identifier, pharmacy in pharmacies.items():
+        reported_through = await _adjust_reported_through(tx, identifier, pharmacy.reported_to, policy, today)
+        adjusted[identifier] = pharmacy.model_copy(update={"reported_to": reported_through})
+    return adjusted
 
 
-async def _reported_to(
-    tx: Transaction, number: str, covered_to: date | None, policy: Policy, today: date
+async def _adjust_reported_through(
+    tx: Transaction, identifier: str, reported_through: date | None, policy: Policy, today: date
 ) -> date | None:
-    if covered_to is None or today < policy.first_day:
+    if reported_through is None or today < policy.first_day:
         return None
-    covered_to = owed_after(covered_to, today, policy)
-    is_behind = covered_to < today - timedelta(days=1)
-    return None if is_behind and await dispensers.has_closed(tx, number, by=covered_to) else covered_to
+    reported_through = owed_after(reported_through, today, policy)
+    is_behind = reported_through < today - timedelta(days=1)
+    if is_behind and await dispensers.has_closed(tx, identifier, by=reported_through):
+        return None
+    return reported_through
 
 
 async def treatment_programmes(tx: Transaction, found: Sequence[Dispensed]) -> set[str]:
-    """Return the numbers of licensed opioid treatment programmes. Investigators never see their records (rule 98)."""
-    registered = await dispensers.by_number(tx, {one.record.dispenser for one in found}) or {}
-    return {number for number, one in registered.items() if one.facility == "treatment_programme"}
+    """Return the dispensers of these fills that are licensed opioid treatment programs.
+
+    Investigators never see their records (rule 98).
+    """
+    register = await dispensers.by_number(tx, {fill.record.dispenser for fill in found}) or {}
+    return {identifier for identifier, dispenser in register.items() if dispenser.facility == "treatment_programme"}

@@ -1,4 +1,8 @@
-"""Check who may ask for which history, and what the request must say (rules 94–101)."""
+"""Check who may request a patient report, and what the request must contain (rules 94–101).
+
+Each role has an access level (``History``), such as "treating", "investigator", or "animals" for veterinarians. A delegate is a
+user who searches on behalf of a supervisor. A check that fails raises ``Refuse``, which becomes the reply to the request.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ from store.contract import Row, Transaction
 from store.history import requests
 from store.registration import registrations
 
-_NEEDED: Final[Mapping[History, tuple[str, ...]]] = MappingProxyType(
+_REQUIRED_FIELDS: Final[Mapping[History, tuple[str, ...]]] = MappingProxyType(
     {
         "treating": ("is_current_patient",),
         "animals": ("is_current_patient",),
@@ -35,23 +39,27 @@ _NEEDED: Final[Mapping[History, tuple[str, ...]]] = MappingProxyType(
     }
 )
 """The fields that the request of a role must have."""
+_PRESCRIBER_LAST_NAME: Final = "PRE05"
+"""The code of that field in ASAP, the format in which pharmacies report."""
 _AGE_MAX_YEARS: Final = 120
-_SECONDS_MAX: Final = 30
-_SEARCH_MINUTES: Final = 10
+_REQUEST_AGE_MAX_SECONDS: Final = 30
+_RATE_LIMIT_MINUTES: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Asker:
-    """Who asks, for whom, and what that role gets to see."""
+    """The user who requests a report, with the access level and the period that apply."""
 
     actor: Actor
+    """The user's account and role. Its ``acts_for`` is the supervisor of a delegate, and otherwise the user."""
     sees: History | Literal["patient"]
+    """The access level, or "patient" if an administrator makes the patient's own copy."""
     period: Period
 
     @property
     def audience(self) -> Audience:
-        """Return the readers for whom the report is made."""
-        return next((one for one in get_args(Audience) if one == self.sees), "treating")
+        """Return the kind of reader for whom the report is made. A level without an audience of its own is "treating"."""
+        return next((audience for audience in get_args(Audience) if audience == self.sees), "treating")
 
     @property
     def on_behalf_of(self) -> str:
@@ -66,12 +74,12 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
         Refuse: this user may not ask for a history, or the request is not complete.
     """
     message = context.message
-    actor, sees = await reader_of(context, message.requester, message.on_behalf_of)
-    for name in _NEEDED.get(sees, ()):
+    actor, access_level = await reader_of(context, message.requester, message.on_behalf_of)
+    for name in _REQUIRED_FIELDS.get(access_level, ()):
         if not getattr(message, name):
             raise Refuse("field_missing", f"This role must give {name} (rules 94–100).", field=name)
     _check_person(context)
-    return Asker(actor, sees, await check_question(context, message.date_of_death))
+    return Asker(actor, access_level, await check_question(context, message.date_of_death))
 
 
 async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker:
@@ -80,8 +88,8 @@ async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker
     Raises:
         Refuse: the user is no administrator, or the request is not complete.
     """
-    actor, sees = await reader_of(context, context.message.requester, None)
-    if sees != "administrator":
+    actor, access_level = await reader_of(context, context.message.requester, None)
+    if access_level != "administrator":
         raise Refuse("not_an_administrator", "Only administrators make a patient's copy (rule 104).", field="requester")
     _check_person(context)
     return Asker(actor, "patient", await check_question(context))
@@ -110,14 +118,15 @@ async def check_question(context: HandlerContext[Any], last_day: date | None = N
     Raises:
         Refuse: the period is not possible, the answer would reach nobody, or the user asks too often.
     """
-    period = _period(context, last_day or context.today, days or context.policy.history_days)
+    period = _validate_period(context, last_day or context.today, days or context.policy.history_days)
     check_can_answer(context)
     requester = context.message.requester
-    searches = await requests.searches_since(context.tx, requester, now=context.now, minutes=_SEARCH_MINUTES)
-    if searches >= (limit := context.policy.history_searches_max):
+    search_count = await requests.searches_since(context.tx, requester, now=context.now, minutes=_RATE_LIMIT_MINUTES)
+    limit = context.policy.history_searches_max
+    if search_count >= limit:
         raise Refuse(
             "too_many",
-            f"You have reached the limit of searches: {limit} in {_SEARCH_MINUTES} minutes. Wait, then try again.",
+            f"You have reached the limit of searches: {limit} in {_RATE_LIMIT_MINUTES} minutes. Wait, then try again.",
         )
     return period
 
@@ -125,32 +134,33 @@ async def check_question(context: HandlerContext[Any], last_day: date | None = N
 async def are_own(tx: Transaction, account_id: str, records: Iterable[Row]) -> Iterator[bool]:
     """Return for each record whether its prescriber has the last name of this user.
 
-    The name on the approved form counts, because users can change their profile.
+    The name in the approved registration counts, because users can change their profile.
     """
-    form = await registrations.get(tx, account_id)
-    assert form is not None, "each account has one"
-    return (is_similar_name(form.applicant.last_name, read_original(row["original"])("PRE05")) for row in records)
+    registration = await registrations.get(tx, account_id)
+    assert registration is not None, "each account has one"
+    last_name = registration.applicant.last_name
+    return (is_similar_name(last_name, read_original(row["original"])(_PRESCRIBER_LAST_NAME)) for row in records)
 
 
 def _check_person(context: HandlerContext[HistoryRequested] | HandlerContext[HistoryCopyRequested]) -> None:
     """Refuse a name or a birth date that nobody can have (rule 80)."""
-    patient, today = context.message.patient, context.today
-    names = {name: getattr(patient, name).strip().upper() for name in ("last_name", "first_name")}
-    for name, text in names.items():
-        if not any(letter.isalnum() for letter in text):
-            told = "This is not the name of a person. For somebody with one name, give FNU as the first name."
-            raise Refuse("no_name", told, field=f"patient.{name}")
-    if PLACEHOLDERS.issuperset(names.values()):  # one alone may be a name, such as Na
+    patient = context.message.patient
+    today = context.today
+    names = {"last_name": patient.last_name.strip().upper(), "first_name": patient.first_name.strip().upper()}
+    for field_name, name in names.items():
+        if not any(character.isalnum() for character in name):
+            # FNU is the customary abbreviation of "first name unknown".
+            text = "This is not the name of a person. For somebody with one name, give FNU as the first name."
+            raise Refuse("no_name", text, field=f"patient.{field_name}")
+    if PLACEHOLDERS.issuperset(names.values()):  # A single placeholder may be a real name, such as Na.
         raise Refuse("no_name", "This is not the name of a person.", field="patient.last_name")
-    if not today.year - _AGE_MAX_YEARS <= patient.date_of_birth.year or patient.date_of_birth > today:
-        raise Refuse(
-            "not_a_birth_date", f"Enter a date of birth within the past {_AGE_MAX_YEARS} years. Check the year.",
-            field="patient.date_of_birth",
-        )  # fmt: skip
+    if patient.date_of_birth.year < today.year - _AGE_MAX_YEARS or patient.date_of_birth > today:
+        text = f"Enter a date of birth within the past {_AGE_MAX_YEARS} years. Check the year."
+        raise Refuse("not_a_birth_date", text, field="patient.date_of_birth")
 
 
-def _period(context: HandlerContext[Any], ends_on: date, days: int) -> Period:
-    """Return the days of the report: those of the request, or the last ones."""
+def _validate_period(context: HandlerContext[Any], ends_on: date, days: int) -> Period:
+    """Return the requested period if it is allowed or, if the request names none, the ``days`` up to ``ends_on``."""
     policy = context.policy
     period: Period | None = context.message.period
     if period is None:
@@ -172,5 +182,7 @@ def check_can_answer(context: HandlerContext[Any]) -> None:
         raise Refuse(
             "no_reply_to", "The property reply_to is missing, so the report could not be sent.", field="reply_to"
         )
-    if envelope.sent_at and context.now - envelope.sent_at > timedelta(seconds=_SECONDS_MAX):
-        raise Refuse("too_old", f"The request is older than {_SECONDS_MAX} seconds. Ask again with a new request_id.")
+    if envelope.sent_at and context.now - envelope.sent_at > timedelta(seconds=_REQUEST_AGE_MAX_SECONDS):
+        raise Refuse(
+            "too_old", f"The request is older than {_REQUEST_AGE_MAX_SECONDS} seconds. Ask again with a new request_id."
+        )

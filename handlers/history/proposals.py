@@ -1,4 +1,9 @@
-"""Show administrators who may be one person, and let users report two persons in one report (rules 117, 118)."""
+"""Show administrators possible patient matches, and let users report a possible patient mix-up (rules 117, 118).
+
+Both are stored as proposals. A match proposes to merge two patients. A mix-up (``is_mix``) proposes to split the records of one
+patient that may be two people's. A patient ID is a key, which is a hash of the patient's identifying details, followed by a
+suffix (``part_of``) if several persons share the key. A fill is one dispensation.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +34,8 @@ from store.reviews import treatments
 
 _PAGE: Final = 20
 _RECENT: Final = timedelta(days=90)
+_PATIENT_PHONE: Final = "PAT17"
+"""The code of the phone number in ASAP, the format in which pharmacies report."""
 
 
 @handles(PatientMixReported)
@@ -40,139 +47,184 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
         raise Refuse("request_unknown", "This user has no request of this id.", field="request_id")
     if not request.patient_ids:
         raise Refuse("no_report", "This request has no report.", field="request_id")
-    for released in request.patient_ids:
-        _, patient_id = await patients.resolve(context.tx, *key_and_part(released))
-        await proposals.propose(
-            context.tx, patient_id, "", [f"two persons in one report: request {request.request_id}"], now=context.now,
-            text=message.text or "",
-        )  # fmt: skip
+    for released_id in request.patient_ids:
+        _, current_id = await patients.resolve(context.tx, *key_and_part(released_id))
+        evidence = [f"two persons in one report: request {request.request_id}"]
+        await proposals.propose(context.tx, current_id, "", evidence, now=context.now, text=message.text or "")
     return DONE
 
 
 @handles(PatientProposalsListed, private_answer=sealed_answer)
 async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> Done:
     """Return a page of proposals, with both persons of each. Only the asking program can open it (rule 117)."""
-    public_key(context.message.answer_key)
-    found = await _selected(context.tx, context.message)
-    shown = [await describe(context.tx, one, context.policy, now=context.now) for one in found]
-    seen = " ".join(str(proposal.no) for proposal in shown)  # the audit trail has decisions under this number too
-    return await answer(context, "", "complete", record=seen, proposals=tuple(shown))
+    public_key(context.message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+    page = await _select_proposals(context.tx, context.message)
+    described = [await describe(context.tx, proposal, context.policy, now=context.now) for proposal in page]
+    audit_reference = " ".join(
+        str(proposal.no) for proposal in described
+    )  # Decisions are audited under these numbers too.
+    return await answer(context, "", "complete", record=audit_reference, proposals=tuple(described))
 
 
-async def _selected(tx: Transaction, message: PatientProposalsListed) -> Sequence[proposals.Proposal]:
+async def _select_proposals(tx: Transaction, message: PatientProposalsListed) -> Sequence[proposals.Proposal]:
+    """Return the one proposal that the message names, a page of all proposals, or a page of one patient's."""
     before = min(message.before or sys.maxsize, sys.maxsize)
     if message.only is not None:
         proposal = await proposals.get(tx, min(message.only, sys.maxsize))
         return [proposal] if proposal else []
     if message.patient is None:
         return await proposals.ranked(tx, message.state, before=before, limit=_PAGE)
-    matches = [key_and_part(match.patient_id) for match in await Search(tx).persons(message.patient) if match.is_exact]
-    keys = await patients.keys_of(tx, [(await patients.resolve(tx, *match))[1] for match in matches])
-    ids = {patient_id for known in keys.values() for patient_id in known}
-    found = await proposals.naming(tx, ids | {key_and_part(patient_id)[0] for patient_id in ids})
-    return [proposal for proposal in found if proposal.no < before][:_PAGE]
+
+    current_ids = []
+    for match in await Search(tx).persons(message.patient):
+        if match.is_exact:
+            _, current_id = await patients.resolve(tx, *key_and_part(match.patient_id))
+            current_ids.append(current_id)
+    merged_ids_by_patient = await patients.keys_of(tx, current_ids)
+    patient_ids = {patient_id for merged_ids in merged_ids_by_patient.values() for patient_id in merged_ids}
+    patient_keys = {key for key, _ in map(key_and_part, patient_ids)}
+    patient_proposals = await proposals.naming(tx, patient_ids | patient_keys)
+    return [proposal for proposal in patient_proposals if proposal.no < before][:_PAGE]
 
 
 async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, now: datetime) -> Proposal:
-    """Return a proposal with its persons, as their fills describe them now."""
-    named = [one.patient_id, *([] if one.is_mix else [one.other_id])]
-    current = list(dict.fromkeys([await patients.patient_of(tx, patient_id) for patient_id in named]))
-    people = [await _supplies(tx, {patient_id}, policy, now) for patient_id in current]
-    merges: set[int] = set()
+    """Return the stored proposal ``one`` with its persons, as their fills describe them now."""
+    proposed_ids = [one.patient_id] if one.is_mix else [one.patient_id, one.other_id]
+    resolved_ids = [await patients.patient_of(tx, patient_id) for patient_id in proposed_ids]
+    current_ids = list(dict.fromkeys(resolved_ids))  # After a merge, both resolve to the same ID.
+    fills_by_person = [await _supplies(tx, {patient_id}, policy, now) for patient_id in current_ids]
+
+    merge_numbers: set[int] = set()
     if one.is_mix:
-        ids = set(current)
-        if one.state == "told_apart":  # each person has an own id now
-            ids = {key + part_of(key, zip_code) for key, zip_code in await treatments.zips_of(tx, current)}
-            people = [await _supplies(tx, ids, policy, now)]
-        people = _told_apart(people[0])
-        keys = await patients.keys_of(tx, ids)
-        merges = {no for patient_id in ids for key in keys[patient_id] for no in await proposals.merges_of(tx, key)}
-    elif one.state == "merged":
-        before = await patients.moved_by(tx, one.merge_seq or 0)
-        people = _grouped(people[0], lambda fill: before.get(_id_of(fill, before), ""))
-    persons = [await _person(tx, found, policy, now) for found in people if found]
-    is_decided = one.state != "open"  # a proposal that has returned still has its earlier decision
+        patient_ids = set(current_ids)
+        if one.state == "told_apart":  # The records were separated, so each person now has an ID with a suffix.
+            patient_ids = {key + part_of(key, zip_code) for key, zip_code in await treatments.zips_of(tx, current_ids)}
+            fills_by_person = [await _supplies(tx, patient_ids, policy, now)]
+        (mixed_fills,) = fills_by_person
+        fills_by_person = _separate_persons(mixed_fills)
+        merge_numbers = await _find_merge_numbers(tx, patient_ids)
+    elif one.state == "merged":  # Show the persons as they were before the merge.
+        former_owners = await patients.moved_by(tx, one.merge_seq or 0)
+        merged_fills = fills_by_person[0]
+        fills_by_person = _group_fills(
+            merged_fills, lambda fill: former_owners.get(_derive_patient_id(fill, former_owners), "")
+        )
+
+    persons = [await _describe_person(tx, fills, policy, now) for fills in fills_by_person if fills]
+    evidence = list(one.evidence)
+    if not one.is_mix:
+        evidence += await _compare_persons(tx, fills_by_person, one.evidence)
+    if one.state == "told_apart":
+        persons = await _add_patient_ids(tx, one.patient_id, persons)
+    is_decided = one.state != "open"  # A reopened proposal still stores its earlier decision.
     return Proposal(
         no=one.no,
         kind="tell_apart" if one.is_mix else "merge",
         state=one.state,
-        patient_ids=tuple(current),
+        patient_ids=tuple(current_ids),
         found_at=one.found_at,
-        evidence=(*one.evidence, *(() if one.is_mix else await _further_facts(tx, people, one.evidence))),
+        evidence=tuple(evidence),
         text=one.text,
-        persons=tuple(await _with_ids(tx, one.patient_id, persons) if one.state == "told_apart" else persons),
-        merges=tuple(sorted(merges)),
+        persons=tuple(persons),
+        merges=tuple(sorted(merge_numbers)),
         decided_at=one.decided_at if is_decided else None,
         decided_by=one.decided_by if is_decided else None,
         reason=one.reason if is_decided else None,
     )
 
 
-async def _with_ids(tx: Transaction, key: str, persons: Sequence[ProposedPerson]) -> list[ProposedPerson]:
-    """Return the persons who share a key. Each who is alone in a ZIP code gets the present id."""
-    ids = [key + part_of(key, person.zip) for person in persons]
-    present = await patients.patients_of(tx, ids)
-    return [
-        person.model_copy(update={"patient_id": present[own]}) if ids.count(own) == 1 else person
-        for person, own in zip(persons, ids, strict=True)
-    ]
+async def _find_merge_numbers(tx: Transaction, patient_ids: set[str]) -> set[int]:
+    """Return the proposal numbers of the merges into these patients that can be undone."""
+    keys_by_patient = await patients.keys_of(tx, patient_ids)
+    merge_numbers: set[int] = set()
+    for patient_id in patient_ids:
+        for key in keys_by_patient[patient_id]:
+            merge_numbers.update(await proposals.merges_of(tx, key))
+    return merge_numbers
 
 
-async def _further_facts(tx: Transaction, people: Sequence[Sequence[Dispensed]], stored: Sequence[str]) -> list[str]:
-    """Return what differs between two persons, and whether they have one phone. Stored, it would count as new evidence."""
-    if len(people) != 2 or not all(people):
+async def _add_patient_ids(tx: Transaction, key: str, persons: Sequence[ProposedPerson]) -> list[ProposedPerson]:
+    """Return the persons who share a key. Each one who is alone in a ZIP code gets their current patient ID."""
+    suffixed_ids = [key + part_of(key, person.zip) for person in persons]
+    current_ids = await patients.patients_of(tx, suffixed_ids)
+    identified = []
+    for person, suffixed_id in zip(persons, suffixed_ids, strict=True):
+        if suffixed_ids.count(suffixed_id) == 1:
+            identified.append(person.model_copy(update={"patient_id": current_ids[suffixed_id]}))
+        else:
+            identified.append(person)
+    return identified
+
+
+async def _compare_persons(
+    tx: Transaction, fills_by_person: Sequence[Sequence[Dispensed]], stored_evidence: Sequence[str]
+) -> list[str]:
+    """Return what differs between two persons, and whether they share a phone number.
+
+    This is only displayed. If it were stored, it would count as new evidence.
+    """
+    if len(fills_by_person) != 2 or not all(fills_by_person):
         return []
-    forms, others = (forms_in(entries_in(fill.row for fill in person)) for person in people)
-    counts = Counts()
-    await read_counts(tx, forms | others, counts)
-    verdict = best_of(forms, others, counts)
-    differing = [fact for fact in verdict.differs if f"similar {fact}" not in stored and f"same {fact}" not in stored]
-    return [*(["same phone"] if "phone" in verdict.agrees else []), *(f"different {fact}" for fact in differing)]
+    first_fills, second_fills = fills_by_person
+    first_variants = forms_in(entries_in(fill.row for fill in first_fills))
+    second_variants = forms_in(entries_in(fill.row for fill in second_fills))
+    value_frequencies = Counts()
+    await read_counts(tx, first_variants | second_variants, value_frequencies)
+    comparison = best_of(first_variants, second_variants, value_frequencies)  # The closest pair of name variants.
+    evidence = ["same phone"] if "phone" in comparison.agrees else []
+    for attribute in comparison.differs:
+        if f"similar {attribute}" not in stored_evidence and f"same {attribute}" not in stored_evidence:
+            evidence.append(f"different {attribute}")
+    return evidence
 
 
-def _told_apart(found: Sequence[Dispensed]) -> list[Sequence[Dispensed]]:
-    """Return the fills as ``patient.told_apart`` separates them: by ZIP code, then by middle name and identity number."""
-    people: list[Sequence[Dispensed]] = []
-    for some in _grouped(found, lambda fill: fill.record.zip[:5]):
-        for group in namesakes(entries_in(one.row for one in some)):
-            records = {one.record for one in group.entries}
-            people.append([one for one in some if one.record.key in records])
-    return people
+def _separate_persons(fills: Sequence[Dispensed]) -> list[Sequence[Dispensed]]:
+    """Group the fills as ``patient.told_apart`` separates them: by ZIP code, then by middle name and identity number."""
+    fills_by_person: list[Sequence[Dispensed]] = []
+    for zip_fills in _group_fills(fills, lambda fill: fill.record.zip[:5]):
+        for person in namesakes(entries_in(fill.row for fill in zip_fills)):
+            record_keys = {entry.record for entry in person.entries}
+            fills_by_person.append([fill for fill in zip_fills if fill.record.key in record_keys])
+    return fills_by_person
 
 
-def _grouped(found: Sequence[Dispensed], by: Callable[[Dispensed], str]) -> list[Sequence[Dispensed]]:
+def _group_fills(fills: Sequence[Dispensed], group_key: Callable[[Dispensed], str]) -> list[Sequence[Dispensed]]:
     groups: dict[str, list[Dispensed]] = defaultdict(list)
-    for one in found:
-        groups[by(one)].append(one)
+    for fill in fills:
+        groups[group_key(fill)].append(fill)
     return list(groups.values())
 
 
-def _id_of(fill: Dispensed, ids: Container[str]) -> str:
-    """Return the id of the person in a record: the patient key, or the id of one of the persons who share it."""
+def _derive_patient_id(fill: Dispensed, existing_ids: Container[str]) -> str:
+    """Return the ID of a fill's patient: the key with the suffix of the ZIP code if that ID exists, or else the key alone."""
     key = fill.record.patient_key
-    shared = key + part_of(key, fill.record.zip)
-    return shared if shared in ids else key
+    suffixed_id = key + part_of(key, fill.record.zip)
+    return suffixed_id if suffixed_id in existing_ids else key
 
 
 async def _supplies(tx: Transaction, ids: set[str], policy: Policy, now: datetime) -> Sequence[Dispensed]:
-    """Return all fills of these patients, newest first; only recent ones if there are thousands."""
+    """Return all fills of these patients, newest first, or only the recent ones if there are too many for a report."""
     try:
-        found = await dispensed_to(tx, ids, born_on=(), from_on=date.min, to_on=date.max, policy=policy)
+        history = await dispensed_to(tx, ids, born_on=(), from_on=date.min, to_on=date.max, policy=policy)
     except Refuse:
-        found = await dispensed_to(
-            tx, ids, born_on=(), from_on=policy.local_date(now) - _RECENT, to_on=date.max, policy=policy
-        )
-    return found.supplies
+        recent_start = policy.local_date(now) - _RECENT
+        history = await dispensed_to(tx, ids, born_on=(), from_on=recent_start, to_on=date.max, policy=policy)
+    return history.supplies
 
 
-async def _person(tx: Transaction, found: Sequence[Dispensed], policy: Policy, now: datetime) -> ProposedPerson:
-    identities = tuple(identities_of(found).values())
-    newest = reported_patient(found[0], identities, None, policy.local_date(now))
+async def _describe_person(
+    tx: Transaction, fills: Sequence[Dispensed], policy: Policy, now: datetime
+) -> ProposedPerson:
+    newest_fill = fills[0]
+    identities = tuple(identities_of(fills).values())
+    patient = reported_patient(newest_fill, identities, None, policy.local_date(now))
+    prescribers = prescribers_of(fills)
+    pharmacies = await pharmacies_of(tx, fills)
     return ProposedPerson(
-        **newest.model_dump(exclude={"identities"}),
+        **patient.model_dump(exclude={"identities"}),
         identities=identities,
-        phone=found[0].original("PAT17"),
-        prescribers=tuple(one.name for one in prescribers_of(found).values()),
-        pharmacies=tuple(one.name for one in (await pharmacies_of(tx, found)).values()),
-        fills=len(found),
+        phone=newest_fill.original(_PATIENT_PHONE),
+        prescribers=tuple(prescriber.name for prescriber in prescribers.values()),
+        pharmacies=tuple(pharmacy.name for pharmacy in pharmacies.values()),
+        fills=len(fills),
     )

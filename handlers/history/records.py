@@ -1,4 +1,8 @@
-"""Show who asked for which history, and open earlier answers again (rules 112, 114)."""
+"""List earlier requests for patient reports, and reopen their stored replies (rules 112, 114).
+
+A delegate is a user who searches on behalf of a supervisor. A launch is a session that was started from an electronic health
+record. A release is the stored evidence that a user got a patient's fills (dispensations).
+"""
 
 from __future__ import annotations
 
@@ -36,56 +40,71 @@ async def check_repeated_list(context: AnyContext, _: object) -> None:
 async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Done:
     """Return a page of the user's own requests, those of delegates, or all for administrators (rule 114)."""
     message = context.message
-    public_key(message.answer_key)
+    public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_launch(context)
-    role = await _role_of(context)
-    if message.only is not None:
-        return await _one_request(context, message.only, role)
-    following = None
-    if message.is_waiting:
+    role = await _load_role(context)
+    if message.only is not None:  # The ID of a single request.
+        return await _answer_with_one_request(context, message.only, role)
+    next_cursor = None
+    if message.is_waiting:  # The user wants all requests that await a decision.
         if not role.is_admin:
             raise Refuse("not_an_administrator", "Only administrators decide on requests.", field="is_waiting")
-        found = [one async for page in requests.waiting(context.tx, page=_PAGE) for one in page]
+        page = [request async for batch in requests.waiting(context.tx, page=_PAGE) for request in batch]
     else:
-        account_id = "" if role.is_admin else message.requester
-        found = [*await requests.listed(context.tx, account_id, before=message.before or sys.maxsize, most=_PAGE + 1)]
-        if len(found) > _PAGE:
-            del found[_PAGE:]
-            following = found[-1].no
-    return await answer(context, "", "complete", requests=await _with_names(context, found), next=following)
+        account_id = "" if role.is_admin else message.requester  # An empty ID selects the requests of all users.
+        page = list(await requests.listed(context.tx, account_id, before=message.before or sys.maxsize, most=_PAGE + 1))
+        if len(page) > _PAGE:
+            del page[_PAGE:]
+            next_cursor = page[-1].no
+    return await answer(context, "", "complete", requests=await _describe_requests(context, page), next=next_cursor)
 
 
-async def _one_request(context: HandlerContext[HistoryRequestsListed], request_id: str, role: Role) -> Done:
-    """Answer with one request, or with none if the user's list would not have it."""
+async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed], request_id: str, role: Role) -> Done:
+    """Reply with one request and its results, or with no request if it would not be in the user's list."""
     account_id = context.message.requester
     request = await requests.get(context.tx, request_id)
-    if request is None or (account_id not in (request.requester_id, request.on_behalf_of) and not role.is_admin):
+    if request is None or not _may_see_request(account_id, role, request):
         return await answer(context, "", "complete", requests=())
-    (listed,) = await _with_names(context, [request])
+    (description,) = await _describe_requests(context, [request])
     try:
         await check_earlier_request(context, account_id, request_id)
-    except Refuse:  # what the user typed stays readable, but nothing that the search found
-        return await answer(context, "", "complete", requests=(listed,))
-    given = await stored_answers(context, request)
-    found = {
+    except Refuse:  # The user's access has ended. What the user typed stays readable, but the search results do not.
+        return await answer(context, "", "complete", requests=(description,))
+    replies = await stored_answers(context, request)
+    report_ids = [reply["report"]["report_id"] for reply in replies if "report" in reply]
+    results = {
         "persons": persons_to_choose(context, request) if account_id == request.requester_id else (),
-        "report_ids": tuple(dict.fromkeys(one["report"]["report_id"] for one in given if "report" in one)),
-        "advice": warning_in(given[-1].get("text")) if given else None,
-        "patient_ids": request.patient_ids if request.audience == "treating" and listed.patient else (),
+        "report_ids": tuple(dict.fromkeys(report_ids)),
+        "advice": warning_in(replies[-1].get("text")) if replies else None,
+        "patient_ids": request.patient_ids if request.audience == "treating" and description.patient else (),
     }
-    return await answer(context, "", "complete", record=request.record, requests=(listed.model_copy(update=found),))
+    description = description.model_copy(update=results)
+    return await answer(context, "", "complete", record=request.record, requests=(description,))
 
 
-async def _with_names(context: AnyContext, found: Sequence[Request]) -> tuple[ListedRequest, ...]:
-    ids = {account_id for one in found for account_id in (one.requester_id, one.on_behalf_of) if account_id}
-    names = {one: account.name for one in sorted(ids) if (account := await accounts.get(context.tx, one))}
-    return tuple(_as_asked(context.message, _listed(one, names)) for one in found)
+def _may_see_request(account_id: str, role: Role, request: Request) -> bool:
+    return account_id in (request.requester_id, request.on_behalf_of) or role.is_admin
 
 
-def _as_asked(message: HistoryRequestsListed, request: ListedRequest) -> ListedRequest:
-    """Leave out whom somebody else searched for, unless the reader must decide on it. A reason may name the patient too."""
+async def _describe_requests(context: AnyContext, page: Sequence[Request]) -> tuple[ListedRequest, ...]:
+    """Return the requests as the reply lists them, with the names of their users."""
+    account_ids = {user for request in page for user in (request.requester_id, request.on_behalf_of) if user}
+    user_names = {}
+    for account_id in sorted(account_ids):
+        account = await accounts.get(context.tx, account_id)
+        if account:
+            user_names[account_id] = account.name
+    return tuple(_redact_request(context.message, _describe_request(request, user_names)) for request in page)
+
+
+def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> ListedRequest:
+    """Hide whom another user searched for, if the message asks for that, unless the reader must decide on the request.
+
+    The reason is hidden too, because it may name the patient.
+    """
     is_own = message.requester in (request.requester, request.on_behalf_of)
-    if not message.hides_others or is_own or (message.is_waiting and request.state == "received"):
+    must_decide = message.is_waiting and request.state == "received"
+    if not message.hides_others or is_own or must_decide:
         return request
     return request.model_copy(update={"patient": None, "animal": None, "reason": ""})
 
@@ -95,14 +114,15 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     """Return an answer again, exactly as it was, and store the reason (rule 112)."""
     message = context.message
     public_key(message.answer_key)
-    role = await _role_of(context)
+    role = await _load_role(context)
     request = await requests.get(context.tx, message.request_id)
-    if request is None or (message.requester not in (request.requester_id, request.on_behalf_of) and not role.is_admin):
+    if request is None or not _may_see_request(message.requester, role, request):
         raise await note_foreign_request(context, "This user may not open a request of this id.")
-    outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)  # it may refuse
-    released = await releases.patients(context.tx, request.request_id)
-    await note_release(context, request, released, message.requester, role.name, message.reason)
-    if not released:
+    # This comes first, because it may refuse, and then nothing is released.
+    outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)
+    patient_ids = await releases.patients(context.tx, request.request_id)
+    await note_release(context, request, patient_ids, message.requester, role.name, message.reason)
+    if not patient_ids:  # No release was recorded, so the audit trail needs an entry of its own.
         await searches.note_audit(
             context.tx,
             "reopened",
@@ -116,26 +136,26 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     return outcome
 
 
-async def _role_of(context: AnyContext) -> Role:
+async def _load_role(context: AnyContext) -> Role:
     account = await active_account(context, context.message.requester, field="requester")
     return context.programme.roles.named(account.role)
 
 
-def _listed(one: Request, names: Mapping[str, str]) -> ListedRequest:
+def _describe_request(request: Request, user_names: Mapping[str, str]) -> ListedRequest:
     return ListedRequest(
-        no=one.no,
-        request_id=one.request_id,
-        requester=one.requester_id,
-        on_behalf_of=one.on_behalf_of,
-        asked_at=one.asked_at,
-        state=one.state,
-        patient=Criteria.model_validate_json(one.criteria) if one.criteria else None,
-        subject=one.subject,
-        period=Period(from_on=one.from_on, to_on=one.to_on),
-        case_number=one.case_number,
-        reason=one.reason,
-        animal=Animal.model_validate_json(one.animal) if one.animal else None,
-        is_copy=one.audience == "patient" or None,
-        requester_name=names.get(one.requester_id),
-        on_behalf_of_name=names.get(one.on_behalf_of),
+        no=request.no,
+        request_id=request.request_id,
+        requester=request.requester_id,
+        on_behalf_of=request.on_behalf_of,
+        asked_at=request.asked_at,
+        state=request.state,
+        patient=Criteria.model_validate_json(request.criteria) if request.criteria else None,
+        subject=request.subject,
+        period=Period(from_on=request.from_on, to_on=request.to_on),
+        case_number=request.case_number,
+        reason=request.reason,
+        animal=Animal.model_validate_json(request.animal) if request.animal else None,
+        is_copy=True if request.audience == "patient" else None,
+        requester_name=user_names.get(request.requester_id),
+        on_behalf_of_name=user_names.get(request.on_behalf_of),
     )

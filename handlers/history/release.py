@@ -1,4 +1,8 @@
-"""Release the fills of patients to a user, and store who got them (rules 85, 88, 104–106)."""
+"""Release a patient report to a user, and record who got it (rules 85, 88, 104–106).
+
+A release is the stored evidence that a user got a patient's fills (dispensations). A review is the record that a prescriber
+checked a patient, as the law requires. It is stored under the patient key, a hash of the name, birth date and sex.
+"""
 
 from __future__ import annotations
 
@@ -35,29 +39,43 @@ async def release(
     animal: Animal | None = None,
     records: Sequence[Row] | None = None,
 ) -> Done:
-    """Answer with the history of these persons. For prescribers it counts as a review (rules 85, 88, 105).
+    """Reply with the report of these patients. For prescribers, it counts as a review (rules 85, 88, 105).
 
-    ``listed`` has all persons that the answers to this request have named, as it is stored.
+    Args:
+        context: The message that is being handled.
+        asker: The user, with the access level and the period.
+        request: The stored request.
+        patient_ids: The patients whose fills the report combines.
+        similar: Other persons who may be the same patient, and whom the user may add to the report.
+        born_on: The patients' birth dates, by which the newest records are searched.
+        listed: All persons that the replies to this request have listed, as JSON.
+        animal: The animal that the report is about, if any.
+        records: All of the patients' records, if the caller has already read them.
     """
     similar = tuple(similar)
-    made_for = replace(
-        await report_request(context, asker, request, patient_ids, similar), born_on=born_on, records=records
-    )
-    if request.patient_ids:  # persons are added to an earlier report
-        made_for = replace(made_for, report_id=f"{made_for.report_id}-{len(patient_ids)}")
+    parameters = await report_request(context, asker, request, patient_ids, similar)
+    parameters = replace(parameters, born_on=born_on, records=records)
+    extends_earlier_report = bool(request.patient_ids)
+    if extends_earlier_report:
+        parameters = replace(parameters, report_id=f"{parameters.report_id}-{len(patient_ids)}")
     try:
-        report = await build_report(context.tx, made_for, context.policy, now=context.now)
+        report = await build_report(context.tx, parameters, context.policy, now=context.now)
     except Refuse as too_many:
-        if not request.patient_ids:
+        if not extends_earlier_report:
             await requests.settle(context.tx, request.request_id, "error", now=context.now)
         return await answer(context, request.request_id, "error", text=too_many.text)
-    is_doubtful = any(person.likeness != "weak" for person in similar)
-    await count_review(context, asker, patient_ids, also_key="" if is_doubtful else _key_without_sex(report.patient))
-    beside = similar if report.patient is None else ()
-    return await send_report(context, asker, request, report, patient_ids, listed=listed, similar=beside, animal=animal)
+    # The review also counts for records that lack the patient's sex, unless those could be a similar person's.
+    has_close_match = any(person.likeness != "weak" for person in similar)
+    additional_key = "" if has_close_match else _derive_key_without_sex(report.patient)
+    await count_review(context, asker, patient_ids, also_key=additional_key)
+    # A report without fills has no `patient` to hold the similar persons, so the reply lists them.
+    similar_in_reply = similar if report.patient is None else ()
+    return await send_report(
+        context, asker, request, report, patient_ids, listed=listed, similar=similar_in_reply, animal=animal
+    )
 
 
-def _key_without_sex(patient: ReportedPatient | None) -> str:
+def _derive_key_without_sex(patient: ReportedPatient | None) -> str:
     if patient is None or patient.animal_name is not None:
         return ""
     born_on = patient.date_of_birth.isoformat()
@@ -79,10 +97,10 @@ async def report_request(
         subject=request.subject,
         period=asker.period,
         audience=asker.audience,
-        made_for=await _name_of(context, asker.actor.account_id),
+        made_for=await _load_user_name(context, asker.actor.account_id),
         role=asker.actor.role.name,
-        on_behalf_of=await _name_of(context, asker.on_behalf_of) if asker.on_behalf_of else None,
-        similar=tuple(Similar(**one.model_dump(exclude={"is_exact"})) for one in similar),
+        on_behalf_of=await _load_user_name(context, asker.on_behalf_of) if asker.on_behalf_of else None,
+        similar=tuple(Similar(**person.model_dump(exclude={"is_exact"})) for person in similar),
     )
 
 
@@ -100,12 +118,22 @@ async def send_report(
 ) -> Done:
     """Store that the user got these patients' fills, and answer with the report (rules 104, 109)."""
     state = "collected" if asker.sees == "investigator" else "complete"
-    named = patient_ids if request.criteria else ()  # a pharmacy may have thousands; the releases name them
-    await requests.settle(context.tx, request.request_id, state, persons=listed, patient_ids=named, now=context.now)
+    # A pharmacy may have thousands of patients, so only the releases name those.
+    stored_ids = patient_ids if request.criteria else ()
+    await requests.settle(
+        context.tx, request.request_id, state, persons=listed, patient_ids=stored_ids, now=context.now
+    )
     await note_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
-    record = request.subject or " ".join(patient_ids)
+    audit_reference = request.subject or " ".join(patient_ids)
     return await answer(
-        context, request.request_id, "complete", record=record, report=report, text=text, persons=similar, animal=animal
+        context,
+        request.request_id,
+        "complete",
+        record=audit_reference,
+        report=report,
+        text=text,
+        persons=similar,
+        animal=animal,
     )
 
 
@@ -126,14 +154,17 @@ async def note_release(
 
 async def release_again(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Answer a new message that repeats a request. The user gets the fills once more, so that is stored (rule 112)."""
-    outcome = await answer_again(context, request)  # it may refuse
-    reason = " ".join(filter(None, ("The same request was sent again.", getattr(context.message, "reason", None))))
-    released = await releases.patients(context.tx, request.request_id)
-    await note_release(context, request, released, asker.actor.account_id, asker.actor.role.name, reason)
+    outcome = await answer_again(context, request)  # This comes first, because it may refuse.
+    reason = "The same request was sent again."
+    stated_reason = getattr(context.message, "reason", None)
+    if stated_reason:
+        reason = f"{reason} {stated_reason}"
+    patient_ids = await releases.patients(context.tx, request.request_id)
+    await note_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, reason)
     return outcome
 
 
-async def _name_of(context: HandlerContext[Any], account_id: str) -> str:
+async def _load_user_name(context: HandlerContext[Any], account_id: str) -> str:
     account = await accounts.get(context.tx, account_id)
     return f"{account.first_name} {account.last_name}" if account else account_id
 
@@ -141,16 +172,19 @@ async def _name_of(context: HandlerContext[Any], account_id: str) -> str:
 async def count_review(
     context: HandlerContext[Any], asker: Asker, patient_ids: Iterable[str], *, also_key: str = ""
 ) -> None:
-    """Store that the prescriber, or a delegate for the prescriber, looked at these patients (rules 105, 106)."""
+    """Store that the prescriber, or a delegate for the prescriber, reviewed these patients (rules 105, 106).
+
+    ``also_key`` is another patient key for which the review counts.
+    """
     numbers = await reviews.numbers_of(context.tx, asker.actor.acts_for)
     if asker.audience != "treating" or not list(numbers):
         return
     for patient_id in patient_ids:
-        key, part = key_and_part(patient_id)
+        key, suffix = key_and_part(patient_id)
         await reviews.insert(
             context.tx,
             key,
-            part=part,
+            part=suffix,
             reviewer_id=asker.actor.account_id,
             prescriber_id=asker.actor.acts_for,
             numbers=numbers,
@@ -162,7 +196,15 @@ async def count_review(
 
 
 def keys_without_fills(patient: Criteria) -> list[str]:
-    """Return the keys under which the first fill of this person can come. So the review counts already (rule 106)."""
-    sexes = [patient.gender] if patient.gender in ("F", "M") else ["F", "M", "U"]
-    person = Person(patient.last_name, patient.first_name, patient.date_of_birth.isoformat(), "", patient.zip or "")
-    return [patient_key(person._replace(gender=sex)) for sex in sexes if sex != "U" or patient.zip]
+    """Return the keys under which this person's first fill may be reported, so that a review counts in advance (rule 106)."""
+    sexes: list[str]
+    if patient.gender in ("F", "M"):
+        sexes = [patient.gender]
+    elif patient.zip:  # In the key of a patient of unknown sex, the ZIP code replaces the sex.
+        sexes = ["F", "M", "U"]
+    else:
+        sexes = ["F", "M"]
+    born_on = patient.date_of_birth.isoformat()
+    return [
+        patient_key(Person(patient.last_name, patient.first_name, born_on, sex, patient.zip or "")) for sex in sexes
+    ]

@@ -1,8 +1,13 @@
-"""Build the prescription history of a patient for one user (rules 88 to 93, 98)."""
+"""Build the patient report that one user gets (rules 88 to 93, 98).
+
+A report lists the patient's fills (dispensations). Its audience is the kind of reader, and decides what else it contains.
+Clinical readers also get indicators, which are the times when a risk threshold was reached, such as a high daily opioid dose in
+morphine milligram equivalents (MME). A caution is a warning that the data may be incomplete or wrong.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final, TypeVar
@@ -28,8 +33,9 @@ from handlers.reviews.assessment import Assessed, Span, assess
 from handlers.reviews.clinical_alerts import mme_on
 from handlers.reviews.supply import Supply
 from messages.history import Criteria, Period
-from messages.history_report import Audience, Caution, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
+from messages.history_report import Audience, Caution, Fact, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
 from store.contract import Row, Transaction
+from store.fill_rows import read_fill_patient
 
 Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
 
@@ -51,99 +57,106 @@ _INVESTIGATOR_NOTICES: Final = (
     "Use this report only for its case. Do not hand it over to the patient, and do not put it where others can read it. "
     "Patients get their own copy from the program.",
 )
-"""Rule 103 lets those who treat a patient discuss the report. That is no advice for an investigation."""
-_NOTICES_OF: Final = {
+"""Rule 103 lets those who treat a patient discuss the report with them, but that advice does not suit an investigation."""
+_NOTICES_BY_AUDIENCE: Final = {
     "patient": _PATIENT_NOTICES,
     "investigator": _INVESTIGATOR_NOTICES,
     "examiner": _INVESTIGATOR_NOTICES,
 }
-_CLINICAL: Final = frozenset({"treating", "examiner", "administrator"})
-"""Who sees amounts of opioids and indicators (rule 98)."""
+_CLINICAL_AUDIENCES: Final = frozenset({"treating", "examiner", "administrator"})
+"""The readers who see opioid doses and indicators (rule 98). An examiner is a medical examiner."""
 _RULES: Final[tuple[Rule, ...]] = ("prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme")
-_RULES_FOR_ANIMALS: Final = _RULES[:1]
-"""The factors of MME and the warning against benzodiazepines are made for people."""
+_RULES_FOR_ANIMALS: Final[tuple[Rule, ...]] = ("prescribers_and_dispensers",)
+"""The MME conversion factors and the warning against benzodiazepines apply only to people."""
+_PRIVATE_PAY: Final = "01"
+"""The payment type of a fill that the patient paid for without insurance."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReportRequest:
-    """Say whose fills are asked for, by whom, and for which days.
-
-    ``people`` are patient ids, which the report joins. ``subject`` is a prescriber or pharmacy. Then there are no ``people``.
-    """
+    """Whose fills are requested, by whom, and for which period."""
 
     report_id: str
     people: Collection[str] = ()
+    """The patient IDs whose fills the report combines. It is empty if there is a ``subject``."""
     criteria: Criteria | None = None
+    """The name, birth date and other search criteria that the user typed."""
     subject: str = ""
+    """The prescriber or pharmacy whose fills are listed, if the report is not about a patient."""
     period: Period
     audience: Audience
     made_for: str
+    """The name of the user who gets the report."""
     role: str
     on_behalf_of: str | None = None
+    """The supervisor's name, if the user is a delegate."""
     similar: tuple[Similar, ...] = ()
+    """Other persons who may be the same patient, but whose fills are not in the report."""
     born_on: Collection[str] = ()
-    """Birth dates of the people besides that of the criteria. The newest records are searched by them."""
+    """The patients' birth dates besides the one in the criteria. The newest records are searched by birth date."""
     records: Sequence[Row] | None = None
-    """All records of the people, also the newest, if they were read already."""
+    """All of the patients' records, including the newest, if the caller has already read them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _RiskAssessment:
+    """The result of checking a patient's fills against the risk rules."""
+
+    supplies: Sequence[Supply]
+    """The days and doses of all fills that were read, including those from before the period."""
+    span: Span
+    """The days that were assessed: the requested period, up to today."""
+    policy: Policy
+    """The policy whose thresholds were applied."""
+    results: Sequence[Assessed]
+    """One result for each rule, in the order of ``_RULES``. It is empty unless the reader is clinical."""
+    gaps: Sequence[Caution]
+    """The reasons why the patient may have fills that were not assessed."""
+    is_animal: bool
 
 
 async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, *, now: datetime) -> HistoryReport:
-    """Return the history of a patient, with the fields that this audience may see.
+    """Return a patient's report, with the fields that its audience may see.
 
     Raises:
         Refuse: There are more fills than a report can hold.
     """
-    period, today = request.period, policy.local_date(now)
-    is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
-    read = await _dispensed(tx, request, policy, today)
-    known = await completeness(tx, read.complete_to, now)
-    read = replace(read, complete_to=known.missing_from)
-    supplies = [one.supply for one in (*read.supplies, *(read.earlier or ()))]
-    is_animal = any(map(is_for_animal, (*read.supplies[:1], *(read.earlier or ())[:1])))
-    missing = cautions.about_missing(read, request.similar) if is_clinical else []
-    span, limits = Span(period.from_on, min(period.to_on, today), period.to_on >= today), report_policy(policy)
-    rules = _RULES_FOR_ANIMALS if is_animal else _RULES
-    assessed = [assess(rule, supplies, span, limits, is_whole=not missing) for rule in rules if is_clinical]
-    found = _listed(read, span, assessed)
-    found.sort(key=lambda one: one.supply.ends_on < today)  # what the patient still has comes first, then the newest
-    report = await _report_of(tx, request, found, policy, now=now, known=known)
-    newest = max(found, key=lambda one: one.record.filled_on, default=None)
-    similar = request.similar if is_clinical else None
-    shown: dict[str, object] = {
-        "patient": None if newest is None else reported_patient(newest, report.patients or (), similar, today),
-        "patients": None,
-    }
+    today = policy.local_date(now)
+    is_clinical = request.audience in _CLINICAL_AUDIENCES
+    history = await _load_visible_fills(tx, request, policy, today)
+    coverage = await completeness(tx, history.complete_to, now)
+    history = replace(history, complete_to=coverage.missing_from)
+    risk = _assess_risk(request, history, policy, today)
+
+    fills = _select_fills(history, risk)
+    fills.sort(
+        key=lambda fill: fill.supply.ends_on < today
+    )  # Active supplies come first; each group stays newest first.
+    report = await _build_base_report(tx, request, fills, policy, now=now, coverage=coverage)
+
+    # A patient report has a single `patient`, which includes the name variants that the base report has as `patients`.
+    updates: dict[str, object] = {"patient": None, "patients": None}
+    if fills:
+        newest_fill = max(fills, key=lambda fill: fill.record.filled_on)
+        similar_persons = request.similar if is_clinical else None
+        updates["patient"] = reported_patient(newest_fill, report.patients or (), similar_persons, today)
     if is_clinical:
-        numbers = {one.record.key: no for no, one in enumerate(found, start=1)}
-        indicators = tuple(indicators_in(assessed, numbers, limits))
-        is_clear = not is_animal and all(one.is_complete for one in assessed)
-        doubts = cautions.about_patient(report, assessed, numbers, missing, span, is_animal=is_animal)
-        shown |= {
-            "thresholds": thresholds_of(limits),
-            "indicators": indicators if indicators or is_clear else None,
-            "assessments": tuple(map(assessment_of, assessed)),
-            "cautions": doubts,
-            "notices": _notices(request, doubts),
-        }
-        if not is_animal:
-            amounts = _amounts(request, supplies, assessed, today, is_whole=not missing)
-            shown["summary"] = report.summary.model_copy(update=amounts)
-            stated = facts.facts_of(found, report.fills, span)
-            stated += facts.about_dose(assessed[-1], span, limits.alert_daily_mme)
-            if request.audience == "treating":
-                stated += await facts.about_animals(tx, _owner(request, found), span)
-            shown["facts"] = tuple(stated)
-    if is_patient or request.audience == "administrator":
-        shown["access"] = await who_looked(tx, request.people, policy, is_for_patient=is_patient)
+        updates |= _build_indicator_fields(request, report, fills, risk)
+    if is_clinical and not risk.is_animal:
+        updates["summary"] = report.summary.model_copy(update=_summarize_doses(request, risk, today))
+        updates["facts"] = await _collect_facts(tx, request, report, fills, risk)
+    if request.audience in ("patient", "administrator"):
+        updates["access"] = await who_looked(tx, request.people, policy, is_for_patient=request.audience == "patient")
     if request.audience == "administrator":
-        shown["alerts"] = await posted_alerts(tx, request.people, policy)
-    return report.model_copy(update=shown)
+        updates["alerts"] = await posted_alerts(tx, request.people, policy)
+    return report.model_copy(update=updates)
 
 
-async def _dispensed(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> Dispensings:
-    """Return the supplies that this audience may see. Investigators get only those of the approved period (rules 97, 98)."""
-    is_investigator, is_administrator = request.audience == "investigator", request.audience == "administrator"
-    read = await dispensed_to(
+async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> Dispensings:
+    """Return the fills that this audience may see. Investigators get only those of the approved period (rules 97, 98)."""
+    is_investigator = request.audience == "investigator"
+    is_administrator = request.audience == "administrator"
+    history = await dispensed_to(
         tx,
         request.people,
         born_on={request.criteria.date_of_birth.isoformat(), *request.born_on} if request.criteria else (),
@@ -154,26 +167,97 @@ async def _dispensed(tx: Transaction, request: ReportRequest, policy: Policy, to
         with_earlier=not is_investigator,
         rows=request.records,
     )
-    found = shown_to(read.supplies, is_administrator=is_administrator)
+    in_period = shown_to(history.supplies, is_administrator=is_administrator)
     if is_investigator:
-        barred = await treatment_programmes(tx, found)
-        found = [one for one in found if one.record.dispenser not in barred]
-    earlier = read.earlier and shown_to(read.earlier, is_administrator=is_administrator)
-    return Dispensings(found, read.complete_to, earlier)
+        protected_dispensers = await treatment_programmes(tx, in_period)
+        in_period = [fill for fill in in_period if fill.record.dispenser not in protected_dispensers]
+    earlier = history.earlier
+    if earlier:
+        earlier = shown_to(earlier, is_administrator=is_administrator)
+    return Dispensings(in_period, history.complete_to, earlier)
 
 
-def _owner(request: ReportRequest, found: Sequence[Dispensed]) -> set[Person]:
-    """Return the written forms of the patient. Without a fill in the period, the user has typed the only one."""
-    forms = {Person(*dispensed.row[6:12]) for dispensed in found}
-    if forms or (asked := request.criteria) is None:
-        return forms
-    return {Person(asked.last_name, asked.first_name, asked.date_of_birth.isoformat(), "", asked.zip or "")}
+def _assess_risk(request: ReportRequest, history: Dispensings, policy: Policy, today: date) -> _RiskAssessment:
+    """Check the fills against each risk rule, if the reader is clinical."""
+    earlier_fills = history.earlier or ()
+    supplies = [fill.supply for fill in (*history.supplies, *earlier_fills)]
+    newest_fills = (*history.supplies[:1], *earlier_fills[:1])
+    is_animal = any(map(is_for_animal, newest_fills))
+    period = request.period
+    span = Span(first_on=period.from_on, last_on=min(period.to_on, today), is_today=period.to_on >= today)
+    risk_policy = report_policy(policy)
+    gaps: list[Caution] = []
+    results: list[Assessed] = []
+    if request.audience in _CLINICAL_AUDIENCES:
+        gaps = cautions.about_missing(history, request.similar)
+        rules = _RULES_FOR_ANIMALS if is_animal else _RULES
+        results = [assess(rule, supplies, span, risk_policy, is_whole=not gaps) for rule in rules]
+    return _RiskAssessment(
+        supplies=supplies, span=span, policy=risk_policy, results=results, gaps=gaps, is_animal=is_animal
+    )
 
 
-def _listed(read: Dispensings, span: Span, assessed: Sequence[Assessed]) -> list[Dispensed]:
-    """Return the fills of the period, and earlier ones that reach into it or that an indicator names."""
-    named = {cause.key for one in assessed for time in one.times for cause in time.causes}
-    return [*read.supplies, *(one for one in read.earlier or () if span.meets(one.supply) or one.supply.key in named)]
+def _select_fills(history: Dispensings, risk: _RiskAssessment) -> list[Dispensed]:
+    """Return the fills of the period, and the earlier ones that last into it or that caused an indicator."""
+    cause_keys = {cause.key for result in risk.results for episode in result.times for cause in episode.causes}
+    earlier = [fill for fill in history.earlier or () if risk.span.meets(fill.supply) or fill.supply.key in cause_keys]
+    return [*history.supplies, *earlier]
+
+
+def _build_indicator_fields(
+    request: ReportRequest, report: HistoryReport, fills: Sequence[Dispensed], risk: _RiskAssessment
+) -> dict[str, object]:
+    """Return the report fields that show the risk assessment and its cautions."""
+    line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
+    indicators = tuple(indicators_in(risk.results, line_numbers, risk.policy))
+    # An empty list says that no threshold was reached, so it is sent only if every rule was fully assessed.
+    is_fully_assessed = not risk.is_animal and all(result.is_complete for result in risk.results)
+    all_cautions = cautions.about_patient(
+        report, risk.results, line_numbers, risk.gaps, risk.span, is_animal=risk.is_animal
+    )
+    return {
+        "thresholds": thresholds_of(risk.policy),
+        "indicators": indicators if indicators or is_fully_assessed else None,
+        "assessments": tuple(map(assessment_of, risk.results)),
+        "cautions": all_cautions,
+        "notices": _build_notices(request, all_cautions),
+    }
+
+
+def _summarize_doses(request: ReportRequest, risk: _RiskAssessment, today: date) -> Mapping[str, object]:
+    """Return the clinical fields of the summary. A period in the past lacks fills that may be active today."""
+    _, overlap_result, mme_result = risk.results
+    includes_today = request.period.to_on >= today
+    may_have_unassessed_supply = any(supply.may_end_on >= today for supply in mme_result.unassessed)
+    active_mme = mme_on(risk.supplies, today)
+    hides_active_mme = request.audience == "examiner" and not includes_today
+    return {
+        "active_mme": None if hides_active_mme else round(float(active_mme), 1),
+        "mme_is_complete": not risk.gaps and includes_today and not may_have_unassessed_supply,
+        "overlap_days": None if overlap_result.result == "cannot_tell" else int(overlap_result.highest),
+    }
+
+
+async def _collect_facts(
+    tx: Transaction, request: ReportRequest, report: HistoryReport, fills: Sequence[Dispensed], risk: _RiskAssessment
+) -> tuple[Fact, ...]:
+    """Return the clinical observations that no indicator covers, such as the use of several sedatives at once."""
+    _, _, mme_result = risk.results
+    observations = facts.facts_of(fills, report.fills, risk.span)
+    observations += facts.about_dose(mme_result, risk.span, risk.policy.alert_daily_mme)
+    if request.audience == "treating":
+        observations += await facts.about_animals(tx, _collect_name_variants(request, fills), risk.span)
+    return tuple(observations)
+
+
+def _collect_name_variants(request: ReportRequest, fills: Sequence[Dispensed]) -> set[Person]:
+    """Return each way in which pharmacies reported the patient or, if there are no fills, what the user typed."""
+    reported = {read_fill_patient(fill.row) for fill in fills}
+    criteria = request.criteria
+    if reported or criteria is None:
+        return {Person(*patient) for patient in reported}
+    born_on = criteria.date_of_birth.isoformat()
+    return {Person(criteria.last_name, criteria.first_name, born_on, gender="", zip=criteria.zip or "")}
 
 
 async def list_fills(
@@ -185,36 +269,43 @@ async def list_fills(
     now: datetime,
     complete_to: datetime | None = None,
 ) -> HistoryReport:
-    """Return a report of these fills in this order, whoever the patients are."""
-    return await _report_of(tx, request, found, policy, now=now, known=await completeness(tx, complete_to, now))
+    """Return a report that lists the fills in ``found``, in that order. They may belong to many patients."""
+    coverage = await completeness(tx, complete_to, now)
+    return await _build_base_report(tx, request, found, policy, now=now, coverage=coverage)
 
 
-async def _report_of(
+async def _build_base_report(
     tx: Transaction,
     request: ReportRequest,
-    found: Sequence[Dispensed],
+    fills: Sequence[Dispensed],
     policy: Policy,
     *,
     now: datetime,
-    known: Completeness,
+    coverage: Completeness,
 ) -> HistoryReport:
-    is_clinical, is_patient = request.audience in _CLINICAL, request.audience == "patient"
-    identities = identities_of(sorted(found, key=lambda one: one.record.filled_on, reverse=True))
+    """Return what every kind of report has: the fills, and their patients, prescribers and pharmacies."""
+    is_clinical = request.audience in _CLINICAL_AUDIENCES
     today = policy.local_date(now)
-    prescribers = prescribers_of(found)
-    pharmacies = await with_duties(tx, await pharmacies_of(tx, found), policy, today)
+    identities = identities_of(sorted(fills, key=lambda fill: fill.record.filled_on, reverse=True))
+    prescribers = prescribers_of(fills)
+    pharmacies = await pharmacies_of(tx, fills)
+    pharmacies = await with_duties(tx, pharmacies, policy, today)  # Adjusts each "reported through" date.
     missing_days = await find_missing_days(tx, pharmacies, request.period)
-    numbers = {one.record.key: no for no, one in enumerate(found, start=1)}
-    fills = tuple(
-        fill_of(no, one, identities, prescribers, pharmacies, is_clinical=is_clinical, numbers=numbers)
-        for no, one in enumerate(found, start=1)
+    line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
+    lines = tuple(
+        fill_of(number, fill, identities, prescribers, pharmacies, is_clinical=is_clinical, numbers=line_numbers)
+        for number, fill in enumerate(fills, start=1)
     )
-    doubts = cautions.about_fills(fills, is_pending=known.is_doubtful) + cautions.about_animals(found)
-    doubts += cautions.about_switch(policy.first_day, today) + missing_days.cautions
+    general_cautions = (
+        *cautions.about_fills(lines, is_pending=coverage.is_doubtful),
+        *cautions.about_animals(fills),
+        *cautions.about_switch(policy.first_day, today),
+        *missing_days.cautions,
+    )
     return HistoryReport(
         report_id=request.report_id,
         made_at=now.astimezone(policy.zone),
-        complete_to=known.complete_to.astimezone(policy.zone),
+        complete_to=coverage.complete_to.astimezone(policy.zone),
         criteria=request.criteria,
         period=request.period,
         made_for=request.made_for,
@@ -223,50 +314,48 @@ async def _report_of(
         state=policy.state_name,
         subject=request.subject or None,
         patients=tuple(identities.values()),
-        summary=_summary(found),
-        cautions=doubts,
-        fills=fills,
-        prescribers=tuple(_without(one, "dea", "npi") if is_patient else one for one in prescribers.values()),
-        pharmacies=tuple(
-            _without(one, "reported_to", "resumed_to", *(("dea", "npi", "ncpdp") if is_patient else ()))
-            if not is_clinical
-            else one
-            for one in missing_days.pharmacies.values()
-        ),
-        notices=_notices(request, doubts),
+        summary=_summary(fills),
+        cautions=general_cautions,
+        fills=lines,
+        prescribers=_redact_prescribers(prescribers.values(), request.audience),
+        pharmacies=_redact_pharmacies(missing_days.pharmacies.values(), request.audience),
+        notices=_build_notices(request, general_cautions),
     )
 
 
-def _notices(request: ReportRequest, doubts: Sequence[Caution]) -> tuple[str, ...]:
-    """Return the texts of a report. They repeat the cautions, because a client of version 0.1.0 does not know that field."""
-    return *_NOTICES_OF.get(request.audience, NOTICES), *(one.text for one in doubts)
+def _build_notices(request: ReportRequest, report_cautions: Sequence[Caution]) -> tuple[str, ...]:
+    """Return a report's notices. They repeat the cautions, because a client of version 0.1.0 does not know that field."""
+    standard_notices = _NOTICES_BY_AUDIENCE.get(request.audience, NOTICES)
+    return *standard_notices, *(caution.text for caution in report_cautions)
 
 
-def _summary(found: Sequence[Dispensed]) -> Summary:
+def _summary(fills: Sequence[Dispensed]) -> Summary:
     return Summary(
-        prescriptions=len({one.record.key[:2] for one in found}),
-        fills=len(found),
-        prescribers=len({one.record.prescriber for one in found}),
-        pharmacies=len({one.record.dispenser for one in found}),
-        private_pay=sum(one.row["payment_type"] == "01" for one in found),
+        prescriptions=len({(fill.record.dispenser, fill.record.prescription_number) for fill in fills}),
+        fills=len(fills),
+        prescribers=len({fill.record.prescriber for fill in fills}),
+        pharmacies=len({fill.record.dispenser for fill in fills}),
+        private_pay=sum(fill.row["payment_type"] == _PRIVATE_PAY for fill in fills),
     )
 
 
-def _amounts(
-    request: ReportRequest, supplies: Sequence[Supply], assessed: Sequence[Assessed], today: date, *, is_whole: bool
-) -> Mapping[str, object]:
-    """Return the clinical part of the summary. A period in the past lacks the fills that may be active today."""
-    _, overlap, mme = assessed
-    is_current = request.period.to_on >= today
-    is_complete = is_whole and is_current and all(one.may_end_on < today for one in mme.unassessed)
-    active = mme_on(supplies, today)
-    return {
-        "active_mme": None if request.audience == "examiner" and not is_current else round(float(active), 1),
-        "mme_is_complete": is_complete,
-        "overlap_days": None if overlap.result == "cannot_tell" else int(overlap.highest),
-    }
+def _redact_prescribers(prescribers: Iterable[Prescriber], audience: Audience) -> tuple[Prescriber, ...]:
+    """Remove the registration numbers from a patient's own copy."""
+    if audience != "patient":
+        return tuple(prescribers)
+    return tuple(_clear_fields(prescriber, "dea", "npi") for prescriber in prescribers)
 
 
-def _without(one: Registrant, *names: str) -> Registrant:
-    """Return a prescriber or a pharmacy without what this audience may not see."""
-    return one.model_copy(update=dict.fromkeys(names))
+def _redact_pharmacies(pharmacies: Iterable[Pharmacy], audience: Audience) -> tuple[Pharmacy, ...]:
+    """Remove the reporting dates unless the reader is clinical, and the registration numbers from a patient's own copy."""
+    if audience in _CLINICAL_AUDIENCES:
+        return tuple(pharmacies)
+    hidden_fields = ["reported_to", "resumed_to"]
+    if audience == "patient":
+        hidden_fields += ["dea", "npi", "ncpdp"]
+    return tuple(_clear_fields(pharmacy, *hidden_fields) for pharmacy in pharmacies)
+
+
+def _clear_fields(registrant: Registrant, *field_names: str) -> Registrant:
+    """Return a copy of a prescriber or pharmacy with these fields set to None."""
+    return registrant.model_copy(update=dict.fromkeys(field_names))

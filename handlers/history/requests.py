@@ -1,4 +1,9 @@
-"""Answer a user who asks for a patient's prescription history (rules 80–87, 94–100)."""
+"""Answer a user who requests a patient report (rules 80–87, 94–100).
+
+A search that matches one person exactly releases that person's fills (dispensations) in a report. Otherwise the reply is a
+numbered list of candidates, from which the user chooses in a second message. ``asker.sees`` is the user's access level, such
+as "treating" or "investigator". A review is the record that a prescriber checked a patient, as the law requires.
+"""
 
 from __future__ import annotations
 
@@ -43,10 +48,14 @@ _ADVICE: Final = {
     "Ask again in a few minutes if nobody fits.",
     "many": "These are the ten most similar persons. Add a ZIP code to find the right one.",
 }
-_SEE_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
+_AUDIENCES_WITH_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
+"""The readers whose report also lists other persons who may be the same patient."""
+_ANIMAL_NAME_LENGTH_MAX: Final = 50
+_SPECIES_FIELD: Final = "PAT20"
+"""The code of the species in ASAP, the format in which pharmacies report."""
 
 Listed = Mapping[str, ListedPerson]
-"""Persons whom the user may choose, by patient id."""
+"""The candidates from which the user may choose, by patient ID."""
 
 
 @handles(HistoryRequested, private_answer=sealed_answer, check_repeat=check_launch)
@@ -54,21 +63,26 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     """Answer a request at once, or let an investigator's request wait for an administrator (rules 81, 96)."""
     message = context.message
     try:
-        public_key(message.answer_key)
-        await check_launch(context)
+        public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+        await check_launch(context)  # Refuses a request from an EHR session that is no longer valid.
         asker = await check_may_ask(context)
-        new = replace(
-            new_request(context, asker), case_number=message.case_number or "", reason=message.reason or "",
-            criteria=_written(message.patient), animal=_written(message.animal) if message.animal else "",
-            other_names=_other_names(message, asker),
-        )  # fmt: skip
-        known = await find_known(context, new)
+        draft = replace(
+            new_request(context, asker),
+            case_number=message.case_number or "",
+            reason=message.reason or "",
+            criteria=_serialize_criteria(message.patient),
+            animal=_serialize_criteria(message.animal) if message.animal else "",
+            other_names=_serialize_other_names(message, asker),
+        )
+        existing = await find_known(context, draft)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, message.on_behalf_of) from None
-    request = known or await store(context, new)
-    if asker.sees == "investigator":  # no search runs before the approval, so this answer tells nothing (rule 96)
+    request = existing or await store(context, draft)
+    if asker.sees == "investigator":  # No search runs before the approval, so this reply reveals nothing (rule 96).
         return Done({"request_id": request.request_id, "outcome": "deferred"})
-    return await (release_again(context, asker, known) if known else respond(context, asker, request))
+    if existing:
+        return await release_again(context, asker, existing)
+    return await respond(context, asker, request)
 
 
 @handles(HistoryCopyRequested, private_answer=sealed_answer)
@@ -79,24 +93,30 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
         public_key(message.answer_key)
         asker = await check_may_copy(context)
         document = message.identity_document
-        proof = f"{document.kind} {document.sha256}"
-        new = replace(new_request(context, asker), criteria=_written(message.patient), identity_document=proof)
-        known = await find_known(context, new)
+        draft = replace(
+            new_request(context, asker),
+            criteria=_serialize_criteria(message.patient),
+            identity_document=f"{document.kind} {document.sha256}",
+        )
+        existing = await find_known(context, draft)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, None) from None
-    return await (release_again(context, asker, known) if known else respond(context, asker, await store(context, new)))
+    if existing:
+        return await release_again(context, asker, existing)
+    request = await store(context, draft)
+    return await respond(context, asker, request)
 
 
 async def respond(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
-    """Search for the patient of a request, and answer (rules 82, 83, 87)."""
+    """Search for the patient of a request, and reply with a report, a list of candidates, or no data (rules 82, 83, 87)."""
     names = _read_searched_names(request)
-    animal = _animal_of(request, asker)
+    animal = _read_requested_animal(request, asker)
     search = Search(context.tx)
     matches = await search.under_names(names, animal)
     await _propose_namesakes(context, search, matches)
     exact = [match for match in matches if match.is_exact]
     if len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact)):
-        return await _release(context, asker, request, search, [match.patient_id for match in exact])
+        return await _answer_with_report(context, asker, request, search, [match.patient_id for match in exact])
     if animal is None:
         await _count_search_without_patient(context, asker, search, names, matches)
     if animal is None and not exact:
@@ -144,9 +164,11 @@ async def _answer_without_report(
     compared = await search.with_differences(matches[:LISTED_MAX])
     listed = {match.patient_id: match.shown(number) for number, match in enumerate(compared, start=1)}
     outcome: AnswerOutcome = "choose" if listed else "no-data"
-    if not listed and not search.is_complete:  # "no fills" would be a dangerous answer
+    if not listed and not search.is_complete:  # Saying "no fills" after an incomplete search would be dangerous.
         outcome = "error"
-    await requests.settle(context.tx, request.request_id, outcome, persons=_list_text(listed), now=context.now)
+    await requests.settle(
+        context.tx, request.request_id, outcome, persons=_serialize_candidates(listed), now=context.now
+    )
     await searches.note_offers(context.tx, request.request_id, listed)
     missing_from = (await completeness(context.tx, search.complete_to, context.now)).missing_from
     complete_to = missing_from.astimezone(context.policy.zone) if missing_from else None
@@ -166,7 +188,7 @@ async def _answer_no_data(
     context: HandlerContext[Any], asker: Asker, request: Request, search: Search, complete_to: datetime | None
 ) -> Done:
     criteria = Criteria.model_validate_json(request.criteria)
-    animal = _animal_of(request, asker)
+    animal = _read_requested_animal(request, asker)
     if complete_to:
         text = _ADVICE["none-yet"]
     elif animal is None:
@@ -181,67 +203,93 @@ async def _answer_no_data(
 
 
 async def _has_presumed_animal(search: Search, owner: Criteria) -> bool:
-    """Return whether only a name makes some fills those of this person's animal. It may be a filler that we do not know."""
-    animals = [search.known[match.patient_id] for match in await search.animals(owner, Animal()) if match.is_exact]
-    return any(not species_code(entry.original("PAT20")) for animal in animals for entry in animal.entries)
+    """Return whether this person has fills that count as an animal's only because they have an animal's name.
+
+    They have no species, so the name may be a placeholder that we do not recognize, and the fills may be the person's own.
+    """
+    matches = await search.animals(owner, Animal())
+    animals = [search.known[match.patient_id] for match in matches if match.is_exact]
+    return any(not species_code(entry.original(_SPECIES_FIELD)) for animal in animals for entry in animal.entries)
 
 
-def _other_names(message: HistoryRequested, asker: Asker) -> str:
-    """Return the further names as they are stored. An administrator approves an investigator's search for one name (rule 96)."""
-    if message.other_names and asker.sees == "investigator":
+def _serialize_other_names(message: HistoryRequested, asker: Asker) -> str:
+    """Return the additional names as JSON. An administrator approves an investigator's search for one name only (rule 96)."""
+    if not message.other_names:
+        return ""
+    if asker.sees == "investigator":
         raise Refuse("not_valid", "An approval is for one name. Make a request for each.", field="other_names")
-    return json.dumps([one.model_dump() for one in message.other_names]) if message.other_names else ""
+    return json.dumps([name.model_dump() for name in message.other_names])
 
 
-def _animal_of(request: Request, asker: Asker) -> Animal | None:
+def _read_requested_animal(request: Request, asker: Asker) -> Animal | None:
     """Return the animal that a request asks for. A veterinarian always asks for one."""
     if request.animal:
         return Animal.model_validate_json(request.animal)
     return Animal() if asker.sees == "animals" else None
 
 
-async def _propose_namesakes(context: HandlerContext[Any], search: Search, found: Iterable[Match]) -> None:
-    """Tell the administrators about records that contradict each other (rule 82)."""
-    known = [search.known[one.patient_id] for one in found]
-    for patient_id, evidence in sorted({one.decided_id: one.evidence for one in known if one.evidence}.items()):
+async def _propose_namesakes(context: HandlerContext[Any], search: Search, matches: Iterable[Match]) -> None:
+    """Ask the administrators to review patients whose records contradict each other, and may be two people's (rule 82)."""
+    persons = [search.known[match.patient_id] for match in matches]  # The search keeps each person that it has loaded.
+    evidence_by_patient = {person.decided_id: person.evidence for person in persons if person.evidence}
+    for patient_id, evidence in sorted(evidence_by_patient.items()):
         await proposals.propose(context.tx, patient_id, "", evidence, now=context.now)
 
 
-async def _release(
-    context: HandlerContext[Any], asker: Asker, request: Request, search: Search, people: Sequence[str]
+async def _answer_with_report(
+    context: HandlerContext[Any], asker: Asker, request: Request, search: Search, patient_ids: Sequence[str]
 ) -> Done:
-    """Answer with a report, which names those who may be the same patient (rule 85).
+    """Reply with a report, which also lists other persons who may be the same patient (rule 85)."""
+    candidates = dict(_read_candidates(request))
+    birth_dates = _read_typed_birth_dates(request)
+    for patient_id in patient_ids:
+        if patient_id in candidates:
+            birth_dates.add(candidates[patient_id].date_of_birth.isoformat())
 
-    Within a request, a number always means the same person.
-    """
-    listed, shown = dict(_listed(request)), []
-    born_on = {listed[one].date_of_birth.isoformat() for one in people if one in listed} | _birth_dates(request)
-    if asker.audience in _SEE_SIMILAR:
-        for match in (await search.beside(people, born_on))[:LISTED_MAX]:
-            earlier = listed.get(match.patient_id)
-            listed[match.patient_id] = match.shown(earlier.no if earlier else len(listed) + 1)
-            shown.append(listed[match.patient_id])
-    pets = [listed[one].animal_name for one in people if one in listed]
-    pets += [search.known[one].entries[0].traits.animal for one in people if one in search.known]
-    animal = next(
-        (Animal(name=" ".join(all_words(name)).upper()[:50] or None) for name in pets if name is not None), None
-    )
+    similar_persons = []
+    if asker.audience in _AUDIENCES_WITH_SIMILAR:
+        similar_matches = await search.beside(patient_ids, birth_dates)
+        for match in similar_matches[:LISTED_MAX]:
+            # Within a request, a list number always means the same person.
+            already_listed = candidates.get(match.patient_id)
+            list_number = already_listed.no if already_listed else len(candidates) + 1
+            person = match.shown(list_number)
+            candidates[match.patient_id] = person
+            similar_persons.append(person)
+
+    animal = _identify_animal(patient_ids, candidates, search)
     outcome = await release(
         context,
         asker,
         request,
-        people,
-        shown,
-        born_on=born_on,
-        listed=_list_text(listed),
+        patient_ids,
+        similar_persons,
+        born_on=birth_dates,
+        listed=_serialize_candidates(candidates),
         animal=animal,
-        records=search.all_records_of(people),
+        records=search.all_records_of(patient_ids),
     )
-    if request.other_names and animal is None and not request.patient_ids:
-        settled = await requests.get(context.tx, request.request_id)
-        if settled is not None and settled.state == "complete":  # A report with too many fills is not released.
+    is_first_report = not request.patient_ids
+    if request.other_names and animal is None and is_first_report:
+        updated_request = await requests.get(context.tx, request.request_id)
+        # A report with too many fills is not released, and then the request is not complete.
+        if updated_request is not None and updated_request.state == "complete":
             await _count_names_beside_report(context, asker, request, search)
     return outcome
+
+
+def _identify_animal(patient_ids: Sequence[str], candidates: Listed, search: Search) -> Animal | None:
+    """Return the animal that these patient IDs stand for, or None if they are people."""
+    animal_names = [candidates[patient_id].animal_name for patient_id in patient_ids if patient_id in candidates]
+    for patient_id in patient_ids:
+        if patient_id in search.known:
+            first_record = search.known[patient_id].entries[0]
+            animal_names.append(first_record.traits.animal)
+    for name in animal_names:
+        if name is not None:  # An empty name is an animal whose name was not reported.
+            normalized_name = " ".join(all_words(name)).upper()[:_ANIMAL_NAME_LENGTH_MAX]
+            return Animal(name=normalized_name or None)
+    return None
 
 
 @handles(HistoryPersonChosen, private_answer=sealed_answer, check_repeat=check_launch)
@@ -251,57 +299,76 @@ async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     public_key(message.answer_key)
     await check_launch(context)
     request = await own_request(context)
-    actor, sees = await reader_of(context, message.requester, request.on_behalf_of or None)
-    listed = _listed(request)
-    chosen = _chosen(context, request, listed)
-    if sees == "investigator" and len(chosen) > 1:  # the approval was for one patient (rule 97)
+    actor, access_level = await reader_of(context, message.requester, request.on_behalf_of or None)
+    candidates = _read_candidates(request)
+    chosen_ids = _validate_choice(context, request, candidates)
+    if access_level == "investigator" and len(chosen_ids) > 1:  # The approval was for one patient (rule 97).
         raise Refuse("one_person_only", "Choose one person. An approval is for one patient.", field="persons")
-    people = [*request.patient_ids, *chosen]
-    if all(listed[one].animal_name is None for one in chosen):  # the user takes them for one person (rule 117)
-        first, *rest = [(await patients.resolve(context.tx, *key_and_part(one)))[1] for one in people]
-        for other in rest:
-            evidence = [f"chosen as one patient: by {message.requester}"]
-            await proposals.propose(context.tx, first, other, evidence, now=context.now)
-    sees_now = "patient" if request.audience == "patient" else sees
-    asker = Asker(actor, sees_now, Period(from_on=request.from_on, to_on=request.to_on))
-    return await _release(context, asker, request, Search(context.tx), people)
+    patient_ids = [*request.patient_ids, *chosen_ids]
+    if all(candidates[patient_id].animal_name is None for patient_id in chosen_ids):
+        await _propose_merges(context, patient_ids)
+    period = Period(from_on=request.from_on, to_on=request.to_on)
+    asker = Asker(actor, "patient" if request.audience == "patient" else access_level, period)
+    return await _answer_with_report(context, asker, request, Search(context.tx), patient_ids)
 
 
-def _chosen(context: HandlerContext[HistoryPersonChosen], request: Request, listed: Listed) -> list[str]:
-    """Return the ids of the chosen persons who are not in the report yet."""
-    numbers, minutes = set(context.message.persons), context.policy.history_choice_minutes
-    chosen = [patient_id for patient_id, person in listed.items() if person.no in numbers]
-    new = [one for one in chosen if one not in request.patient_ids]
-    if not _is_list_open(context, request) or not listed or (chosen and not new):
+async def _propose_merges(context: HandlerContext[HistoryPersonChosen], patient_ids: Sequence[str]) -> None:
+    """Tell the administrators that a user took these patients for one person (rule 117)."""
+    current_ids = []
+    for patient_id in patient_ids:
+        _, current_id = await patients.resolve(context.tx, *key_and_part(patient_id))  # Follows earlier merges.
+        current_ids.append(current_id)
+    first_id, *other_ids = current_ids
+    for other_id in other_ids:
+        evidence = [f"chosen as one patient: by {context.message.requester}"]
+        await proposals.propose(context.tx, first_id, other_id, evidence, now=context.now)
+
+
+def _validate_choice(context: HandlerContext[HistoryPersonChosen], request: Request, candidates: Listed) -> list[str]:
+    """Return the IDs of the chosen persons who are not in the report yet, or refuse the choice."""
+    list_numbers = set(context.message.persons)
+    chosen_ids = [patient_id for patient_id, person in candidates.items() if person.no in list_numbers]
+    new_ids = [patient_id for patient_id in chosen_ids if patient_id not in request.patient_ids]
+    is_repeated_choice = bool(chosen_ids) and not new_ids
+    if not _is_list_open(context, request) or not candidates or is_repeated_choice:
+        minutes = context.policy.history_choice_minutes
         text = f"A list is valid for {minutes} minutes, and each person can be chosen once. Ask again."
         raise Refuse("list_expired", text, field="request_id")
-    if len(chosen) != len(numbers):
+    if len(chosen_ids) != len(list_numbers):
         raise Refuse("not_listed", "The list has no person with this number.", field="persons")
-    if len({listed[one].animal_name is None for one in (*request.patient_ids, *new) if one in listed}) > 1:
+    in_report = [candidates[patient_id] for patient_id in (*request.patient_ids, *new_ids) if patient_id in candidates]
+    has_person = any(candidate.animal_name is None for candidate in in_report)
+    has_animal = any(candidate.animal_name is not None for candidate in in_report)
+    if has_person and has_animal:
         raise Refuse("person_and_animal", "A report is for persons or for animals. Choose one kind.", field="persons")
-    return new
+    return new_ids
 
 
 def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[ListedPerson, ...]:
     """Return the persons whom ``history.person_chosen`` accepts now (rules 83–85)."""
-    listed = _listed(request) if _is_list_open(context, request) else {}
-    return tuple(one for patient_id, one in listed.items() if patient_id not in request.patient_ids)
+    if not _is_list_open(context, request):
+        return ()
+    candidates = _read_candidates(request)
+    return tuple(person for patient_id, person in candidates.items() if patient_id not in request.patient_ids)
 
 
 def warning_in(text: str | None) -> str | None:
-    """Return the text of an answer if it says more than the outcome does."""
+    """Return the text of a reply if it says more than the reply's outcome does."""
     return None if text in (_ADVICE["choose"], _ADVICE["no-data"], _ADVICE["no-animal"]) else text
 
 
 def _is_list_open(context: HandlerContext[Any], request: Request) -> bool:
-    is_open = request.state == "choose" or (request.state == "complete" and request.audience in _SEE_SIMILAR)
+    """Return whether the user may still choose from the request's candidates."""
+    may_add_to_report = request.state == "complete" and request.audience in _AUDIENCES_WITH_SIMILAR
+    is_open = request.state == "choose" or may_add_to_report
     age = context.now - (request.answered_at or request.asked_at)
     return is_open and age <= timedelta(minutes=context.policy.history_choice_minutes)
 
 
-def _birth_dates(request: Request) -> set[str]:
-    """Return the birth dates that the user typed."""
-    return {json.loads(one).get("date_of_birth", "") for one in (request.criteria, request.animal) if one} - {""}
+def _read_typed_birth_dates(request: Request) -> set[str]:
+    """Return the birth dates that the user typed for the patient and for an animal."""
+    searched = [json.loads(text) for text in (request.criteria, request.animal) if text]
+    return {criteria.get("date_of_birth", "") for criteria in searched} - {""}
 
 
 async def own_request(context: HandlerContext[Any]) -> Request:
@@ -320,11 +387,11 @@ async def note_foreign_request(context: HandlerContext[Any], text: str) -> Refus
 
 
 async def find_known(context: HandlerContext[Any], new: Request) -> Request | None:
-    """Return the request if it was made before. The same id with another question is refused."""
-    known = await requests.get(context.tx, new.request_id)
-    if known is not None and known.question != new.question:
+    """Return the stored request that ``new`` repeats, if any. Reusing an ID for a different search is refused."""
+    existing = await requests.get(context.tx, new.request_id)
+    if existing is not None and existing.question != new.question:
         raise Refuse("request_exists", "This request_id was used before for another request.", field="request_id")
-    return known
+    return existing
 
 
 async def store(context: HandlerContext[Any], new: Request) -> Request:
@@ -348,13 +415,14 @@ def new_request(context: HandlerContext[Any], asker: Asker) -> Request:
     )
 
 
-def _written(patient: Criteria | Animal) -> str:
-    return patient.model_dump_json(exclude_none=True)
+def _serialize_criteria(criteria: Criteria | Animal) -> str:
+    return criteria.model_dump_json(exclude_none=True)
 
 
-def _listed(request: Request) -> Listed:
+def _read_candidates(request: Request) -> Listed:
+    """Return every person that the replies to this request have listed so far."""
     return {patient_id: ListedPerson.model_validate_json(person) for patient_id, person in json.loads(request.persons)}
 
 
-def _list_text(listed: Listed) -> str:
-    return json.dumps([(patient_id, person.model_dump_json()) for patient_id, person in listed.items()])
+def _serialize_candidates(candidates: Listed) -> str:
+    return json.dumps([(patient_id, person.model_dump_json()) for patient_id, person in candidates.items()])

@@ -1,11 +1,16 @@
-"""Collect the dispensed supplies of a patient, with all that is known about each (rules 88 to 90)."""
+"""Load a patient's fills, each with its drugs and the days that it covers (rules 88 to 90).
+
+A fill is one dispensation of a prescription, and its supply is the span of days for which the patient has the drug. The
+projection is the table that indexes stored records by patient. It lags behind intake, so the records that await projection
+are searched separately, by birth date.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from handlers.outcomes import Refuse
 from handlers.patients.normalization import identity_in
@@ -23,38 +28,53 @@ from store.contract import Row, Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug, Knowledge
 from store.history import fills
-from store.reviews.treatments import PatientRecord
+from store.reviews.treatments import PatientRecord, RecordKey
 
 FILLS_MAX: Final = 2000
+"""The largest number of fills that a report's period may contain."""
 _ROWS_MAX: Final = 10_000
-"""So many records are read for a report, with those before its period."""
-_NOTHING_KNOWN: Final = Knowledge({}, {})
+"""The largest number of records that are read for a report, including those from before its period."""
+_NO_DRUG_DATA: Final = Knowledge({}, {})
 
 Read = tuple[PatientRecord, Row]
+"""A parsed record and the database row that it came from. It is a plain tuple because one is built for every fill."""
 
 
 @dataclass(frozen=True, slots=True)
 class Dispensed:
-    """One supply: its record, its text as it was sent, and its monitored drugs. A compound has several."""
+    """One fill, with everything that a report needs to describe it."""
 
     record: PatientRecord
+    """The fill's main values, with the patient key and the number of the prescriber to whom it is attributed."""
     row: Row
+    """The stored columns, as the pharmacy reported them."""
     original: Original
+    """Returns a field of the submitted record by its code in the ASAP reporting format, as in ``original("PAT09")``."""
     drugs: tuple[Drug, ...]
+    """The monitored drug, or each monitored ingredient of a compound."""
     supply: Supply
-    known: Knowledge = _NOTHING_KNOWN
+    """The days that the fill covers, and its daily dose."""
+    known: Knowledge = _NO_DRUG_DATA
+    """The drug table's entries for the products that were looked up together with this fill's."""
 
 
 @dataclass(frozen=True, slots=True)
 class Dispensings:
-    """The supplies of a patient, newest first. Records that came after ``complete_to`` may be missing.
-
-    ``earlier`` were filled before the period. It is None if they were not read.
-    """
+    """A patient's fills, newest first."""
 
     supplies: Sequence[Dispensed]
+    """The fills within the requested period."""
     complete_to: datetime | None
+    """If this is set, records that were received after it may be missing."""
     earlier: Sequence[Dispensed] | None = None
+    """The fills from before the period that may still affect it, or None if they were not read."""
+
+
+class _LoadedRecords(NamedTuple):
+    """A patient's records, newest first. Records that were received after ``complete_to`` may be missing."""
+
+    records: Sequence[Read]
+    complete_to: datetime | None
 
 
 async def dispensed_to(
@@ -69,61 +89,97 @@ async def dispensed_to(
     with_earlier: bool = False,
     rows: Sequence[Row] | None = None,
 ) -> Dispensings:
-    """Return all supplies of these patient ids that were filled between two days, and on request those that may reach into them.
+    """Return the fills of the patient IDs in ``people`` from ``from_on`` through ``to_on``.
 
-    Records that arrived a moment ago are searched by birth date: ``born_on``, and those in older records. Nothing is searched if
-    ``rows`` has all their records.
+    ``with_earlier`` also asks for earlier fills whose supply may last into the period. They are left out if there are too many.
+    Records that await projection are searched by the birth dates in ``born_on`` and those in the patients' older records.
+    A caller that has already read all of the patients' records passes them as ``rows``, which avoids the search.
 
     Raises:
-        Refuse: There are more than ``FILLS_MAX``.
+        Refuse: The period has more than ``FILLS_MAX`` fills.
     """
     first_day = from_on.isoformat()
-    reach = max(REACH_DAYS, policy.alert_window_days) if with_earlier else 0
-    reach_on = plus(first_day, -reach)
-    read: tuple[Sequence[Read], datetime | None] | None
+    last_day = to_on.isoformat()
+    lookback_days = max(REACH_DAYS, policy.alert_window_days) if with_earlier else 0
+    lookback_start = plus(first_day, -lookback_days)
+
+    loaded: _LoadedRecords | None
     if rows is not None and len(rows) <= _ROWS_MAX:
-        last_day = to_on.isoformat()
-        read = _newest_first((record_in(row), row) for row in rows if reach_on <= row["filled_on"] <= last_day), None
+        in_range = ((record_in(row), row) for row in rows if lookback_start <= row["filled_on"] <= last_day)
+        loaded = _LoadedRecords(_sort_newest_first(in_range), complete_to=None)
     else:
-        read = await _read(tx, people, born_on, date.fromisoformat(reach_on), to_on)
-    if read is None and with_earlier:
-        read, with_earlier = await _read(tx, people, born_on, from_on, to_on), False
-    count = 0 if read is None else sum(record.filled_on >= first_day for record, _ in read[0])
-    if read is None or count > FILLS_MAX:
-        raise Refuse(
-            "too_many_fills", f"There are more than {FILLS_MAX:,} fills. Ask for a shorter period.", field="period"
-        )
-    records, complete_to = read
-    recent = plus(to_on.isoformat(), -reach)  # a short period needs the same chain of refills as a year does
-    newest_first = [
-        one for one in records if one[0].filled_on >= recent or may_count(one[0], first_day, policy.alert_window_days)
+        loaded = await _load_records(tx, people, born_on, date.fromisoformat(lookback_start), to_on)
+    if loaded is None and with_earlier:  # There are too many records, so try the period alone.
+        loaded = await _load_records(tx, people, born_on, from_on, to_on)
+        with_earlier = False
+    if loaded is None:
+        raise _build_too_many_refusal()
+    count_in_period = sum(record.filled_on >= first_day for record, _ in loaded.records)
+    if count_in_period > FILLS_MAX:
+        raise _build_too_many_refusal()
+
+    # Every recent record is kept, because a short period needs the same chain of refills as a year does.
+    # An older one is kept only if it may still count on the period's first day.
+    recent_start = plus(last_day, -lookback_days)
+    relevant = [
+        (record, row)
+        for record, row in loaded.records
+        if record.filled_on >= recent_start or may_count(record, first_day, policy.alert_window_days)
     ]
-    found = _with_drugs(await _by_person(tx, newest_first), await _knowledge(tx, newest_first), today, policy)
-    return Dispensings(found[:count], complete_to, found[count:] if with_earlier else None)
+    attributed = await _attribute_prescribers(tx, relevant)
+    drug_data = await _load_drug_data(tx, relevant)
+    dispensed = _build_fills(attributed, drug_data, today, policy)
+    return Dispensings(
+        supplies=dispensed[:count_in_period],
+        complete_to=loaded.complete_to,
+        earlier=dispensed[count_in_period:] if with_earlier else None,
+    )
 
 
-async def _read(
-    tx: Transaction, people: Collection[str], born_on: Collection[str], from_on: date, to_on: date
-) -> tuple[Sequence[Read], datetime | None] | None:
-    """Return the records, newest first, and until when they are complete; None if there are too many."""
-    unread = Unread(tx)
-    await unread.read(born_on)
-    owned = await owned_by(tx, people, unread=unread)
-    known = await fills.of_keys(tx, owned.keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
-    if len(known) > _ROWS_MAX:
+def _build_too_many_refusal() -> Refuse:
+    text = f"There are more than {FILLS_MAX:,} fills. Ask for a shorter period."
+    return Refuse("too_many_fills", text, field="period")
+
+
+async def _load_records(
+    tx: Transaction, patient_ids: Collection[str], born_on: Collection[str], from_on: date, to_on: date
+) -> _LoadedRecords | None:
+    """Return the patients' records in a period, whether projected or not, or None if there are too many."""
+    unprojected = Unread(tx)
+    await unprojected.read(born_on)
+    ownership = await owned_by(tx, patient_ids, unread=unprojected)
+    projected_rows = await fills.of_keys(tx, ownership.keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
+    if len(projected_rows) > _ROWS_MAX:
         return None
-    if owned.records is None:  # otherwise the unread records of all keys are read already
-        dated = known if known and len(owned.keys) == 1 else await fills.newest(tx, owned.keys)
-        unread.note({identity_in(row).patient_key: row["patient_born_on"] for row in (*dated, *unread.rows)})
-        await unread.read_keys(owned.keys)
-    new = (row for row in unread.rows if from_on.isoformat() <= row["filled_on"] <= to_on.isoformat())
-    records = [(record_in(row), row) for row in (*known, *new)]
-    found = {record.key: (record, row) for record, row in records if owned.has(record)}
-    return _newest_first(found.values()), unread.complete_to
+
+    # If the ownership lists single records, the unprojected records of all its patient keys have already been read.
+    # Otherwise they are read now, which takes the birth date of each key.
+    if ownership.records is None:
+        if projected_rows and len(ownership.keys) == 1:
+            sample_rows = projected_rows
+        else:
+            sample_rows = await fills.newest(tx, ownership.keys)
+        birth_dates = {
+            identity_in(row).patient_key: row["patient_born_on"] for row in (*sample_rows, *unprojected.rows)
+        }
+        unprojected.note(birth_dates)
+        await unprojected.read_keys(ownership.keys)
+
+    first_day = from_on.isoformat()
+    last_day = to_on.isoformat()
+    unprojected_rows = (row for row in unprojected.rows if first_day <= row["filled_on"] <= last_day)
+    records = [(record_in(row), row) for row in (*projected_rows, *unprojected_rows)]
+    records_by_key = {record.key: (record, row) for record, row in records if ownership.has(record)}
+    return _LoadedRecords(_sort_newest_first(records_by_key.values()), unprojected.complete_to)
 
 
-def _newest_first(found: Iterable[Read]) -> list[Read]:
-    return sorted(found, key=lambda one: (one[0].filled_on, one[0].key), reverse=True)
+def _sort_newest_first(records: Iterable[Read]) -> list[Read]:
+    return sorted(records, key=_get_sort_key, reverse=True)
+
+
+def _get_sort_key(record_and_row: Read) -> tuple[str, RecordKey]:
+    record, _ = record_and_row
+    return record.filled_on, record.key
 
 
 async def dispensed_by(
@@ -132,57 +188,63 @@ async def dispensed_by(
     policy: Policy,
     today: date = date.max,
 ) -> list[Dispensed]:
-    """Return the supplies in these records, in the same order, whoever the patients are."""
-    found = await _by_person(tx, [(record_in(row), row) for row in rows])
-    known = await _knowledge(tx, found)
-    by_patient: dict[str, list[Read]] = {}
-    for one in found:
-        by_patient.setdefault(one[0].patient_key, []).append(one)
-    supplies = {
-        one.record.key: one for group in by_patient.values() for one in _with_drugs(group, known, today, policy)
-    }
-    return [supplies[record.key] for record, _ in found]
+    """Return the fills in these rows, in the same order. The rows may belong to many patients."""
+    records = await _attribute_prescribers(tx, [(record_in(row), row) for row in rows])
+    drug_data = await _load_drug_data(tx, records)
+    records_by_patient: dict[str, list[Read]] = {}
+    for record, row in records:
+        records_by_patient.setdefault(record.patient_key, []).append((record, row))
+    fills_by_key = {}
+    for patient_records in records_by_patient.values():
+        for fill in _build_fills(patient_records, drug_data, today, policy):
+            fills_by_key[fill.record.key] = fill
+    return [fills_by_key[record.key] for record, _ in records]
 
 
 def shown_to(found: Iterable[Dispensed], *, is_administrator: bool) -> list[Dispensed]:
-    """Leave out what is collected, but shown to administrators only (rule 88)."""
-    return [one for one in found if is_administrator or not one.supply.is_hidden]
+    """Return the fills in ``found`` that the reader may see. Some are collected but shown only to administrators (rule 88)."""
+    return [fill for fill in found if is_administrator or not fill.supply.is_hidden]
 
 
-async def _by_person(tx: Transaction, found: Sequence[Read]) -> Sequence[Read]:
-    """Return the records with one number for each prescriber. Their rows keep the number that was reported."""
-    rows = [row for _, row in found]
-    if len(set(map(read_number_pair, rows))) <= 1:  # most histories, which so need no query
-        return found
-    records = await attribute_rows(tx, [record for record, _ in found], rows)
-    attributed = [AttributedRow(record.key, record.prescriber, row) for record, row in zip(records, rows, strict=True)]
-    (identifiers,) = await separate_prescribers(tx, [attributed])
-    separated = [record._replace(prescriber=identifiers.get(record.key, record.prescriber)) for record in records]
+async def _attribute_prescribers(tx: Transaction, records: Sequence[Read]) -> Sequence[Read]:
+    """Return the records with a single number for each prescriber. The rows keep the number that was reported."""
+    rows = [row for _, row in records]
+    dea_and_npi_pairs = set(map(read_number_pair, rows))
+    if len(dea_and_npi_pairs) <= 1:  # This is true of most patients, and saves the queries below.
+        return records
+    attributed = await attribute_rows(tx, [record for record, _ in records], rows)
+    attributed_rows = [
+        AttributedRow(record.key, record.prescriber, row) for record, row in zip(attributed, rows, strict=True)
+    ]
+    # Prescribers who share one number each get an identifier of their own.
+    (identifiers,) = await separate_prescribers(tx, [attributed_rows])
+    separated = [record._replace(prescriber=identifiers.get(record.key, record.prescriber)) for record in attributed]
     return list(zip(separated, rows, strict=True))
 
 
-async def _knowledge(tx: Transaction, found: Iterable[Read]) -> Knowledge:
-    return await drugs.knowledge_of(tx, {product for record, _ in found for product in record.products})
+async def _load_drug_data(tx: Transaction, records: Iterable[Read]) -> Knowledge:
+    product_ids = {product for record, _ in records for product in record.products}
+    return await drugs.knowledge_of(tx, product_ids)
 
 
-def _with_drugs(found: Sequence[Read], known: Knowledge, today: date, policy: Policy) -> list[Dispensed]:
-    """Return the supplies of one patient, in the same order. An early refill may wait for the supply before."""
-    read = [(record, row, read_original(row["original"])) for record, row in found]
+def _build_fills(records: Sequence[Read], drug_data: Knowledge, today: date, policy: Policy) -> list[Dispensed]:
+    """Return one patient's fills, in the order of the records. An early refill may start when the previous supply ends."""
+    parsed = [(record, row, read_original(row["original"])) for record, row in records]
     supplies = [
         supply_of(
             record,
             row["original"],
-            fields,
-            known,
-            min(today, reported_on(row, policy.zone)),
+            submitted_fields,
+            drug_data,
+            min(today, reported_on(row, policy.zone)),  # A date of sale cannot be later than this.
             row["marks"],
             said_at=row["said_at"],
             revision=row["revision"],
         )
-        for record, row, fields in read
+        for record, row, submitted_fields in parsed
     ]
-    used = {supply.key: supply for supply in with_refills(supplies)}
+    adjusted_supplies = {supply.key: supply for supply in with_refills(supplies)}
     return [
-        Dispensed(record, row, fields, supply.drugs, used[supply.key], known)
-        for (record, row, fields), supply in zip(read, supplies, strict=True)
+        Dispensed(record, row, submitted_fields, supply.drugs, adjusted_supplies[supply.key], drug_data)
+        for (record, row, submitted_fields), supply in zip(parsed, supplies, strict=True)
     ]

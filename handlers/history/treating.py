@@ -1,4 +1,8 @@
-"""Tell which users treat the patients whose histories they get (rule 115)."""
+"""Determine whether users treat the patients whose reports they get (rule 115).
+
+A look is one user's access to one patient's fills (dispensations). Its ``acts_for`` is the user, or a delegate's supervisor.
+A user treats a patient if a recent fill has one of the user's prescriber numbers, or the number of the user's pharmacy.
+"""
 
 from __future__ import annotations
 
@@ -21,77 +25,98 @@ from store.reviews import reviews, treatments
 from store.reviews.reviews import Numbers
 from store.reviews.treatments import month_of
 
-_LOOKS_DAYS, _TREATED_DAYS = 30, 90
-_PATIENTS_MIN: Final = 20
+_LOOKS_DAYS: Final = 30
+"""The looks of this many days are examined."""
+_TREATED_DAYS: Final = 90
+"""A fill counts as treatment even if it is this much older than the oldest examined look."""
+_UNTREATED_LOOKS_MIN: Final = 20
+"""A user with fewer looks at untreated patients is never listed."""
 _TIMES_USUAL: Final = 3
-_QUICK_MAX: Final = 1000  # So many requests are compared in about a tenth of a second.
+"""A user is listed if the share of such looks is this many times that of all users with the same role."""
+_QUICK_MAX: Final = 1000
+"""This many requests can be compared in about a tenth of a second."""
 
 
 @dataclass(slots=True)
 class Treating:
-    """Compares looks with the newest records. A fill is by a user if it has a number of the user, or of the user's pharmacy."""
+    """Compares looks with recent fills, and caches the numbers that identify each user in a fill."""
 
     context: DigestContext
     _numbers: dict[str, frozenset[str]] = field(default_factory=dict)
 
     async def known(self, looks: Iterable[Look]) -> list[Look]:
-        """Return the looks of users who can be found in records. A pharmacist needs the pharmacy's number on the form."""
-        return [one for one in looks if await self._numbers_of(one.acts_for)]
+        """Return the looks of users who can be identified in fills. A pharmacist must have registered a pharmacy's number."""
+        return [look for look in looks if await self._load_numbers(look.acts_for)]
 
     async def among(self, looks: Iterable[Look]) -> set[Look]:
-        """Return the looks at patients who had a fill by this user in the last months."""
-        asked = {one: await self._numbers_of(one.acts_for) for one in looks}
+        """Return the looks at patients whom the user treats."""
+        numbers_by_look = {look: await self._load_numbers(look.acts_for) for look in looks}
         since = self.context.today - timedelta(days=_LOOKS_DAYS + _TREATED_DAYS)
-        months = {one.patient_id[:KEY_DIGITS]: month_of(since.isoformat()) for one in asked}
-        records = await treatments.records_since(self.context.tx, months) if months else []
+        first_month = month_of(since.isoformat())
+        # Fills are stored under the patient key, which is the beginning of a patient ID.
+        first_month_by_key = {look.patient_id[:KEY_DIGITS]: first_month for look in numbers_by_look}
+        records = await treatments.records_since(self.context.tx, first_month_by_key) if first_month_by_key else []
+        # A fill also counts for the prescriber whose National Provider Identifier it has.
         records = [*records, *await attribute_by_npi(self.context.tx, records)]
-        fills = {(one.patient_key, number) for one in records for number in (one.prescriber, one.dispenser)}
-        return {
-            one
-            for one, numbers in asked.items()
-            if any((one.patient_id[:KEY_DIGITS], number) in fills for number in numbers)
+        relationships = {
+            (record.patient_key, number) for record in records for number in (record.prescriber, record.dispenser)
         }
+        treated_looks = set()
+        for look, numbers in numbers_by_look.items():
+            patient_key = look.patient_id[:KEY_DIGITS]
+            if any((patient_key, number) in relationships for number in numbers):
+                treated_looks.add(look)
+        return treated_looks
 
-    async def _numbers_of(self, account_id: str) -> frozenset[str]:
+    async def _load_numbers(self, account_id: str) -> frozenset[str]:
         if account_id not in self._numbers:
             self._numbers[account_id] = frozenset(await numbers_in_fills(self.context.tx, account_id))
         return self._numbers[account_id]
 
 
 async def numbers_in_fills(tx: Transaction, account_id: str) -> Numbers:
-    """Return the numbers by which a fill is this user's. That of the user's pharmacy is among the others."""
-    form = await registrations.get(tx, account_id)
-    pharmacy = await dispensers.get(tx, (form and form.applicant.ncpdp) or "")
-    own = await reviews.numbers_of(tx, account_id)
-    return replace(own, others=(*own.others, pharmacy.dispenser)) if pharmacy else own
+    """Return the numbers that identify this user in a fill. The number of the user's pharmacy is added to ``others``."""
+    registration = await registrations.get(tx, account_id)
+    pharmacy_number = registration.applicant.ncpdp if registration else None
+    pharmacy = await dispensers.get(tx, pharmacy_number or "")
+    numbers = await reviews.numbers_of(tx, account_id)
+    return replace(numbers, others=(*numbers.others, pharmacy.dispenser)) if pharmacy else numbers
 
 
 async def has_many_looks(context: DigestContext) -> bool:
     """Return whether there are too many requests to compare them while somebody waits."""
-    since = min(context.now - timedelta(days=_LOOKS_DAYS), context.since_last[0])
+    digest_start, _ = context.since_last
+    since = min(context.now - timedelta(days=_LOOKS_DAYS), digest_start)
     return await requests.count_since(context.tx, since, limit=_QUICK_MAX + 1) > _QUICK_MAX
 
 
 async def untreated_patients(context: DigestContext, treating: Treating) -> Sequence[tuple[str, int]]:
-    """Return users who look at patients without a fill by them far more often than others of their role, and how often."""
-    looks, without, roles = Counter[str](), Counter[str](), dict[str, str]()
+    """Return the users who look at untreated patients far more often than others in their role, each with the count."""
+    look_counts: Counter[str] = Counter()
+    untreated_counts: Counter[str] = Counter()
     async for page in requests.looks(context.tx, since=context.now - timedelta(days=_LOOKS_DAYS)):
-        known = await treating.known(page)
-        treated = await treating.among(known)
-        looks.update(one.requester_id for one in known)
-        without.update(one.requester_id for one in known if one not in treated)
-    for user in looks:
-        account = await accounts.get(context.tx, user)
-        roles[user] = account.role if account else ""
-    return [*_unusual(looks, without, roles)]
+        identifiable_looks = await treating.known(page)
+        treated_looks = await treating.among(identifiable_looks)
+        look_counts.update(look.requester_id for look in identifiable_looks)
+        untreated_counts.update(look.requester_id for look in identifiable_looks if look not in treated_looks)
+    role_by_user = {}
+    for user_id in look_counts:
+        account = await accounts.get(context.tx, user_id)
+        role_by_user[user_id] = account.role if account else ""
+    return list(_find_outliers(look_counts, untreated_counts, role_by_user))
 
 
-def _unusual(looks: Counter[str], without: Counter[str], roles: dict[str, str]) -> Iterator[tuple[str, int]]:
-    usual = {
-        role: sum(without[user] for user in looks if roles[user] == role)
-        / sum(number for user, number in looks.items() if roles[user] == role)
-        for role in set(roles.values())
-    }
-    for user, number in without.items():
-        if number >= _PATIENTS_MIN and number / looks[user] >= _TIMES_USUAL * usual[roles[user]]:
-            yield user, number
+def _find_outliers(
+    look_counts: Counter[str], untreated_counts: Counter[str], role_by_user: dict[str, str]
+) -> Iterator[tuple[str, int]]:
+    looks_by_role: Counter[str] = Counter()
+    untreated_by_role: Counter[str] = Counter()
+    for user_id, role in role_by_user.items():
+        looks_by_role[role] += look_counts[user_id]
+        untreated_by_role[role] += untreated_counts[user_id]
+    for user_id, untreated_count in untreated_counts.items():
+        role = role_by_user[user_id]
+        usual_share = untreated_by_role[role] / looks_by_role[role]
+        user_share = untreated_count / look_counts[user_id]
+        if untreated_count >= _UNTREATED_LOOKS_MIN and user_share >= _TIMES_USUAL * usual_share:
+            yield user_id, untreated_count
