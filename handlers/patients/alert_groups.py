@@ -1,14 +1,18 @@
-"""Say whose records count together for e-mailed alerts (rule 29).
+"""Determine whose records count together for emailed alerts (rule 29).
 
-Persons under two keys are compared only if an open proposal names them. So the usual patient costs one index search, and what an
-administrator declined or told apart stays apart. The search for duplicates marks both patients when it proposes them.
+A proposal is a possible match between two patients that awaits an administrator's decision. People under two different patient
+keys are compared only if an open proposal names them. So a typical patient costs one index lookup, and people whom an
+administrator separated or declined to merge stay separate. The search for duplicates flags both patients when it proposes them.
+
+For example, if A and B are the same by the matching model, they form one certain group. If B is also the same as C, but A is not,
+then each of the three counts alone, and there are two uncertain groups: A with B, and B with C.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import dataclass
-from itertools import combinations
+from itertools import combinations, product
 
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.model import Counts, Verdict, best_of
@@ -18,12 +22,12 @@ from store.contract import Transaction
 from store.patients import proposals
 
 _Links = Mapping[frozenset[int], Verdict]
-"""The pairs that count together, each person by the place in a list."""
+"""The pairs that count together, with their comparison results. Each person is an index into a list of people."""
 
 
 @dataclass(frozen=True, slots=True)
 class Together:
-    """Persons of whom every two count together. If ``is_doubtful``, an alert holds only "if these are one person"."""
+    """A group in which every two people count together. If ``is_doubtful``, an alert holds only "if these are one person"."""
 
     persons: Sequence[Known]
     is_doubtful: bool = False
@@ -32,68 +36,89 @@ class Together:
 async def counted_together(
     tx: Transaction, patient_ids: Collection[str], *, uniform: Collection[str] = ()
 ) -> list[Together]:
-    """Return the groups of these patients and of their partners. Animals are left out.
+    """Return the groups of these patients and of their proposed matches. Animals are left out.
 
-    Each person is in exactly one group without doubt, mostly alone, and may also be in larger groups with doubt.
+    Each person is in exactly one certain group, usually alone, and may also be in larger uncertain groups.
 
-    ``uniform`` are those of the ids whose records all describe one person alike, as far as the caller needs them. Unless such a
-    patient has a partner, nothing is read and no group is returned: the patient counts alone.
+    ``uniform`` lists the IDs whose records all describe one person alike, as far as the caller needs them. Unless such a patient
+    has a proposed match, nothing is loaded and no group is returned: the patient counts alone.
     """
-    pairs = await proposals.open_pairs(tx, patient_ids)
-    wanted = set(patient_ids).difference(uniform).union(*pairs)
-    if not wanted:
+    proposed_pairs = await proposals.open_pairs(tx, patient_ids)
+    ids_to_load = set(patient_ids).difference(uniform).union(*proposed_pairs)
+    if not ids_to_load:
         return []
-    known = await known_under(tx, {patient_id[:KEY_DIGITS] for patient_id in wanted})
-    if further := {person.decided_id for person in known}.difference(patient_ids):
-        pairs |= await proposals.open_pairs(tx, further)  # a partner who also fits somebody else is no sure partner
-        keys = {patient_id[:KEY_DIGITS] for pair in pairs for patient_id in pair}
-        if keys.difference(person.decided_id[:KEY_DIGITS] for person in known):
-            known = await known_under(tx, keys.union(patient_id[:KEY_DIGITS] for patient_id in wanted))
-    persons = sorted((person for person in known if not person.is_animal), key=lambda person: person.patient_id)
-    links = await _links(tx, persons, pairs)
-    sure = _sure_groups(persons, links)
-    doubtful = [group for group in _cliques(links) if group not in sure]
-    return [
-        Together([persons[place] for place in sorted(group)], is_doubtful)
-        for groups, is_doubtful in ((sure, False), (doubtful, True))
-        for group in groups
-    ]
+    keys = {patient_id[:KEY_DIGITS] for patient_id in ids_to_load}  # Every ID begins with its patient key.
+    patients = await known_under(tx, keys)
+
+    # A proposed match who also fits somebody else is not certain, so load that match's proposals too.
+    loaded_ids = {patient.decided_id for patient in patients}
+    additional_ids = loaded_ids.difference(patient_ids)
+    if additional_ids:
+        proposed_pairs |= await proposals.open_pairs(tx, additional_ids)
+        proposed_keys = {patient_id[:KEY_DIGITS] for pair in proposed_pairs for patient_id in pair}
+        loaded_keys = {patient_id[:KEY_DIGITS] for patient_id in loaded_ids}
+        if proposed_keys - loaded_keys:
+            patients = await known_under(tx, proposed_keys | keys)
+
+    people = [patient for patient in patients if not patient.is_animal]
+    people.sort(key=lambda person: person.patient_id)
+    return _build_groups(people, await _link_people(tx, people, proposed_pairs))
 
 
-async def _links(tx: Transaction, persons: Sequence[Known], proposed: Set[tuple[str, str]]) -> _Links:
-    places: dict[str, list[int]] = {}
-    for place, person in enumerate(persons):
-        places.setdefault(person.decided_id, []).append(place)
-    pairs = [pair for namesakes in places.values() for pair in combinations(namesakes, 2)]
-    pairs += [
-        (place, other) for ids in proposed for place in places.get(ids[0], ()) for other in places.get(ids[1], ())
-    ]
-    forms, counts = {place: persons[place].forms for place in set().union(*pairs)}, Counts()
-    await read_counts(tx, (form for some in forms.values() for form in some), counts)
-    verdicts = {frozenset(pair): best_of(forms[pair[0]], forms[pair[1]], counts) for pair in pairs}
+def _build_groups(people: Sequence[Known], links: _Links) -> list[Together]:
+    """Return the certain groups, followed by the uncertain ones."""
+    certain = _find_certain_groups(people, links)
+    uncertain = [group for group in _find_cliques(links) if group not in certain]
+    groups = []
+    for index_groups, is_doubtful in ((certain, False), (uncertain, True)):
+        for indexes in index_groups:
+            members = [people[index] for index in sorted(indexes)]
+            groups.append(Together(members, is_doubtful))
+    return groups
+
+
+async def _link_people(tx: Transaction, people: Sequence[Known], proposed_pairs: Set[tuple[str, str]]) -> _Links:
+    """Compare namesakes, who share a ``decided_id``, and proposed pairs. Return the pairs that count together."""
+    indexes_by_id: dict[str, list[int]] = {}
+    for index, person in enumerate(people):
+        indexes_by_id.setdefault(person.decided_id, []).append(index)
+    pairs = [pair for namesakes in indexes_by_id.values() for pair in combinations(namesakes, 2)]
+    for patient_id, other_id in proposed_pairs:
+        pairs += product(indexes_by_id.get(patient_id, ()), indexes_by_id.get(other_id, ()))
+
+    name_variants = {index: people[index].forms for index in set().union(*pairs)}
+    counts = Counts()
+    await read_counts(tx, (variant for variants in name_variants.values() for variant in variants), counts)
+    verdicts = {
+        frozenset((index, other)): best_of(name_variants[index], name_variants[other], counts) for index, other in pairs
+    }
     return {pair: verdict for pair, verdict in verdicts.items() if verdict.counts_together}
 
 
-def _sure_groups(persons: Sequence[Known], links: _Links) -> list[frozenset[int]]:
-    """Return each person once. Results do not chain: who is the same as two different persons joins neither."""
-    same = {place: {place} for place in range(len(persons))}
+def _find_certain_groups(people: Sequence[Known], links: _Links) -> list[frozenset[int]]:
+    """Put each person in one group. Matches are not transitive: someone who is the same as two different people joins neither."""
+    same_as = {index: {index} for index in range(len(people))}
     for pair, verdict in links.items():
-        if verdict.likeness == "same" and not any(persons[place].is_unclear for place in pair):
-            for place in pair:
-                same[place] |= pair
-    groups = (group if all(same[member] == group for member in group) else {place} for place, group in same.items())
-    return [*dict.fromkeys(map(frozenset, groups))]
+        if verdict.likeness == "same" and not any(people[index].is_unclear for index in pair):
+            for index in pair:
+                same_as[index] |= pair
+    groups = []
+    for index, group in same_as.items():
+        all_agree = all(same_as[member] == group for member in group)
+        groups.append(frozenset(group if all_agree else {index}))
+    return [*dict.fromkeys(groups)]
 
 
-def _cliques(links: _Links) -> list[frozenset[int]]:
-    """Return groups that cover all links, each as large as it can be while every two of its persons are linked."""
-    linked = sorted(set[int]().union(*links))
-    groups: list[frozenset[int]] = []
+def _find_cliques(links: _Links) -> list[frozenset[int]]:
+    """Return groups that cover all links, each as large as it can be while every two of its members are linked."""
+    linked_indexes = sorted(set[int]().union(*links))
+    cliques: list[frozenset[int]] = []
     for pair in sorted(links, key=sorted):
-        if not any(pair <= group for group in groups):
-            grown = pair
-            for place in linked:
-                if all(frozenset((place, member)) in links for member in grown):
-                    grown |= {place}
-            groups.append(grown)
-    return groups
+        if any(pair <= clique for clique in cliques):
+            continue
+        members = pair
+        for index in linked_indexes:
+            if all(frozenset((index, member)) in links for member in members):
+                members |= {index}
+        cliques.append(members)
+    return cliques

@@ -1,4 +1,8 @@
-"""Find a person under another birth date, by the names with a ZIP code, an identity number or a phone (rule 85)."""
+"""Find a person under another birth date, by the names together with a ZIP code, identity number or phone (rule 85).
+
+An ``Identity`` is an entry in the search index, and an ``Entry`` is a parsed record. A blocking key is a stored hash of a birth
+date with a phone or identity number, and its holder is the patient key of a record that had it.
+"""
 
 from __future__ import annotations
 
@@ -13,32 +17,48 @@ from store.contract import Transaction
 from store.patients import blocking_keys, identities
 from store.patients.identities import Identity
 
-_FORMS_MAX: Final = 200
-"""So many people of one name are considered, those with the patient's ZIP code first."""
-_FEW: Final = 2
+_SAME_NAME_MAX: Final = 200
+"""At most this many people with one name are considered, those in the patient's ZIP code first."""
+_RARE_NAME_MAX: Final = 2
+"""A name is rare if at most this many index entries are found for it."""
 
 
 async def keys_to_compare(tx: Transaction, own: Sequence[Entry], unread: Collection[Identity] = ()) -> list[str]:
-    """Return the keys of people with the patient's names whose records are worth reading.
+    """Return the patient keys of people who have the names in the ``own`` records, and whose records are worth loading.
 
-    These are all who have the ZIP code or a rare name. Of the others, the stored clues tell who has one of the patient's numbers.
-    ``unread`` has people of these names in the newest records. Their clues are not stored yet, so they come last.
+    These are all who have the same ZIP code or a rare name. For the others, blocking keys show who has one of the patient's
+    numbers. ``unread`` holds people with these names in records that are not indexed yet. They have no blocking keys, so they
+    come last.
     """
-    telling = [one for one in differing(own) if one.traits.numbers or phone_of(one)]
-    forms, found = {identity_in(one.row, one.key) for one in differing(own)}, set[Identity]()
-    for form in forms:
-        sounds = sounds_of(form.last_name, form.first_name)
-        found.update(await identities.same_name(tx, form, sounds=sounds, most=_FORMS_MAX))
-    found.update(unread)
-    zips = {one.zip for one in forms}
-    near = {one.patient_key for one in found if one.zip in zips or (telling and len(found) <= _FEW)}
-    far = {one.patient_key: one.born_on for one in found if one.patient_key not in near}
-    wanted = {clue for born_on in set(far.values()) for one in telling for clue in clues_of(one, born_on)}
-    holders = {one.holder for one in await blocking_keys.holders(tx, wanted)} if wanted else set()
-    unknown = {one.patient_key for one in unread if telling} & far.keys() - holders
-    return [*sorted(holders & far.keys()), *sorted(near), *sorted(unknown)]
+    entries_with_numbers = [entry for entry in differing(own) if entry.traits.numbers or phone_of(entry)]
+    own_identities = {identity_in(entry.row, entry.key) for entry in differing(own)}
+    same_name: set[Identity] = set()
+    for identity in own_identities:
+        sounds = sounds_of(identity.last_name, identity.first_name)
+        same_name.update(await identities.same_name(tx, identity, sounds=sounds, most=_SAME_NAME_MAX))
+    same_name.update(unread)
+
+    own_zips = {identity.zip for identity in own_identities}
+    load_all = bool(entries_with_numbers) and len(same_name) <= _RARE_NAME_MAX
+    likely_keys = {identity.patient_key for identity in same_name if load_all or identity.zip in own_zips}
+    other_birth_dates = {
+        identity.patient_key: identity.born_on for identity in same_name if identity.patient_key not in likely_keys
+    }
+    holders = await _find_number_holders(tx, entries_with_numbers, set(other_birth_dates.values()))
+    confirmed_keys = holders & other_birth_dates.keys()
+    unindexed_keys = {identity.patient_key for identity in unread} if entries_with_numbers else set()
+    unchecked_keys = (unindexed_keys & other_birth_dates.keys()) - holders
+    return [*sorted(confirmed_keys), *sorted(likely_keys), *sorted(unchecked_keys)]
+
+
+async def _find_number_holders(tx: Transaction, entries: Sequence[Entry], birth_dates: Collection[str]) -> set[str]:
+    """Return the patient keys that have a phone or identity number of these records under one of the birth dates."""
+    hashes = {hashed for born_on in birth_dates for entry in entries for hashed in clues_of(entry, born_on)}
+    if not hashes:
+        return set()
+    return {blocking_key.holder for blocking_key in await blocking_keys.holders(tx, hashes)}
 
 
 def has_same_name(one: Identity, form: Identity) -> bool:
-    """Tell whether ``keys_to_compare`` finds a written form for a patient's form, once the projection has stored it."""
+    """Return whether the index lookup by name would find ``one`` for the patient's entry ``form``, once it is indexed."""
     return identities.is_namesake(one, form)

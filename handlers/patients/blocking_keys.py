@@ -1,6 +1,11 @@
-"""Find records of one person that have other names, and records of two persons that have one name (rules 82, 85, 117).
+"""Find one person's records under different names, and different people's records under one name (rules 82, 85, 117).
 
-A clue is a keyed hash of the birth date and an identity number or a phone number. The search for duplicates stores who had it.
+A blocking key (``Clue``) is a keyed hash of a birth date together with an identity number or a phone number. It is stored with
+its holder, which is the patient key (the hash of names, birth date and sex) of a record that had it. Two holders of one blocking
+key are worth comparing: for example, a woman who changed her last name but kept her phone number.
+
+The same table also detects namesakes. There the patient key serves as the blocking key, and its holders are the IDs made from
+each set of traits (middle name, suffix and identity numbers) under that key.
 """
 
 from __future__ import annotations
@@ -16,76 +21,116 @@ from handlers.patients.namesakes import Entry, Traits, differing_in
 from handlers.patients.persons import known_under
 from handlers.patients.value_frequencies import uncounted_in
 from store.contract import Transaction
-from store.patients import blocking_keys as clues
+from store.patients import blocking_keys
 from store.patients.blocking_keys import Clue
 from store.patients.value_counts import Uncounted
 from store.reviews.spans import Span
 
 _HOLDERS_MAX: Final = 5
-"""A number that more persons with one birth date have is a filler."""
+"""If more people with one birth date share a number, the number is a placeholder."""
+_PHONE_FIELD: Final = "PAT17"
 
 Form = tuple[str, str]
-"""A patient key and a ZIP code. Together they name one person."""
+"""A patient key and a ZIP code. Together they identify one person."""
 
 
 @dataclass(frozen=True, slots=True)
 class Noticed:
-    """What some records showed: new clues, pairs with one clue, the evidence of ids that hide namesakes, and values to count.
-
-    ``earlier_pairs`` had their clue in common before these records came.
-    """
+    """The result of scanning some records for blocking keys."""
 
     clues: Set[Clue] = frozenset()
+    """The blocking keys that are not stored yet."""
     pairs: Set[tuple[Form, Form]] = frozenset()
+    """The pairs of people who share one of these new blocking keys."""
     namesakes: Iterable[tuple[str, Set[str]]] = ()
+    """The patient IDs that seem to cover several people, each with the evidence."""
     earlier_pairs: Set[tuple[Form, Form]] = frozenset()
+    """The pairs that already shared a blocking key before these records arrived."""
     uncounted: Uncounted = field(default_factory=dict)
+    """The names, streets and phones that must still be added to the frequency counts."""
 
 
 def clues_of(one: Entry, born_on: str = "") -> set[str]:
-    """Return the clues of a record, or those that it would have with another birth date."""
-    phone = phone_of(one)
-    return number_clues(one, born_on) | ({_clue(one, born_on, "phone", phone)} if phone else set())
+    """Return the blocking keys of a record, or those that it would have with another birth date."""
+    hashes = number_clues(one, born_on)
+    if phone := phone_of(one):
+        hashes.add(_hash_with_birth_date(one, born_on, "phone", phone))
+    return hashes
 
 
 def phone_of(one: Entry) -> str:
-    """Return the digits of the phone number in a record; none for a filler."""
-    return phone_in(one.original("PAT17"))
+    """Return the digits of a record's phone number, or an empty string for a placeholder."""
+    return phone_in(one.original(_PHONE_FIELD))
 
 
 def number_clues(one: Entry, born_on: str = "") -> set[str]:
-    """Return a clue for each identity number. Many records lack the issuer, so only a pharmacy counts as one."""
-    return {
-        _clue(one, born_on, number.kind, number.issuer if number.issuer == one.row["dispenser"] else "", number.text)
-        for number in one.traits.numbers
-    }
+    """Return a blocking key for each identity number. Many records lack the issuer, so it counts only if it is the pharmacy."""
+    hashes = set()
+    for number in one.traits.numbers:
+        issuer = number.issuer if number.issuer == one.row["dispenser"] else ""
+        hashes.add(_hash_with_birth_date(one, born_on, number.kind, issuer, number.text))
+    return hashes
 
 
-def _clue(one: Entry, born_on: str, *facts: str) -> str:
-    return keyed_hash(born_on or one.row["patient_born_on"], *facts)[:KEY_DIGITS]
+def _hash_with_birth_date(entry: Entry, born_on: str, *values: str) -> str:
+    return keyed_hash(born_on or entry.row["patient_born_on"], *values)[:KEY_DIGITS]
 
 
 async def notice_in(tx: Transaction, span: Span) -> Noticed:
-    """Compare the records of a span with all earlier ones."""
-    rows = await clues.records_in(tx, span)
-    entries = [one for one in differing_in(rows) if one.traits.animal is None]
-    found = {Clue(clue, one.key, one.zip) for one in entries for clue in clues_of(one)}
-    # The key itself is a clue, too. Its holders are the different traits under it.
-    found |= {Clue(one.key, one.traits.id_under(one.key), "") for one in entries if one.traits != Traits()}
-    stored = set(await clues.holders(tx, {one.clue for one in found})) if found else set()
-    new, holders = found - stored, _by_clue(found | stored)
-    pairs: dict[bool, set[tuple[Form, Form]]] = {True: set(), False: set()}
-    for one in found:
-        sharing = holders[one.clue]
-        if not one.holder.startswith(one.clue) and 1 < len({other.holder for other in sharing}) <= _HOLDERS_MAX:
-            pairs[one in new] |= {(one[1:], other[1:]) for other in sharing if other.holder != one.holder}
-    keys = {one.clue for one in new if one.holder.startswith(one.clue) and len(holders[one.clue]) > 1}
-    namesakes = [(one.decided_id, one.evidence) for one in await known_under(tx, keys) if one.evidence]
-    return Noticed(new, pairs[True], namesakes, pairs[False], await uncounted_in(tx, (one.form for one in entries)))
+    """Compare the blocking keys of a range of records with all those that are stored."""
+    rows = await blocking_keys.records_in(tx, span)
+    human_entries = [entry for entry in differing_in(rows) if entry.traits.animal is None]
+    seen = _collect_blocking_keys(human_entries)
+    hashes = {blocking_key.clue for blocking_key in seen}
+    stored = set(await blocking_keys.holders(tx, hashes)) if hashes else set()
+    new = seen - stored
+    holders_by_hash = _group_by_hash(seen | stored)
+
+    keys_with_new_traits = {blocking_key.clue for blocking_key in new if _is_patient_key(blocking_key)}
+    shared_keys = {key for key in keys_with_new_traits if len(holders_by_hash[key]) > 1}
+    patients = await known_under(tx, shared_keys)
+    return Noticed(
+        clues=new,
+        pairs=_pair_holders(new, holders_by_hash),
+        namesakes=[(patient.decided_id, patient.evidence) for patient in patients if patient.evidence],
+        earlier_pairs=_pair_holders(seen - new, holders_by_hash),
+        uncounted=await uncounted_in(tx, (entry.form for entry in human_entries)),
+    )
 
 
-def _by_clue(found: Iterable[Clue]) -> Mapping[str, list[Clue]]:
-    holders = defaultdict(list)
-    for one in found:
-        holders[one.clue].append(one)
-    return holders
+def _collect_blocking_keys(entries: Iterable[Entry]) -> set[Clue]:
+    collected = set()
+    no_traits = Traits()
+    for entry in entries:
+        for hashed in clues_of(entry):
+            collected.add(Clue(hashed, entry.key, entry.zip))
+        if entry.traits != no_traits:
+            collected.add(Clue(entry.key, entry.traits.id_under(entry.key), ""))
+    return collected
+
+
+def _is_patient_key(blocking_key: Clue) -> bool:
+    """Return whether the hash is a patient key. Its holder is then a patient ID, which begins with that key."""
+    return blocking_key.holder.startswith(blocking_key.clue)
+
+
+def _group_by_hash(all_keys: Iterable[Clue]) -> Mapping[str, list[Clue]]:
+    holders_by_hash = defaultdict(list)
+    for blocking_key in all_keys:
+        holders_by_hash[blocking_key.clue].append(blocking_key)
+    return holders_by_hash
+
+
+def _pair_holders(selected: Iterable[Clue], holders_by_hash: Mapping[str, list[Clue]]) -> set[tuple[Form, Form]]:
+    """Pair the holder of each selected blocking key with every other holder of the same hash."""
+    pairs = set()
+    for blocking_key in selected:
+        sharing = holders_by_hash[blocking_key.clue]
+        if len(sharing) == 1 or _is_patient_key(blocking_key):
+            continue
+        if len({other.holder for other in sharing}) > _HOLDERS_MAX:
+            continue
+        for other in sharing:
+            if other.holder != blocking_key.holder:
+                pairs.add(((blocking_key.holder, blocking_key.zip), (other.holder, other.zip)))
+    return pairs

@@ -1,4 +1,9 @@
-"""Read the patients whom one search must compare, each only once."""
+"""Load and cache the patients whom one search must compare.
+
+The search index has an ``Identity`` for each spelling and ZIP code of a patient, along with the patient key (a hash of the names,
+birth date and sex) under which the records are stored. The projection is the background job that fills this index. Records that
+it has not reached yet are called unread, and are looked up separately.
+"""
 
 from __future__ import annotations
 
@@ -20,66 +25,82 @@ from store.patients.identities import Identity
 
 LISTED_MAX: Final = 10
 _KEYS_MAX: Final = 2 * LISTED_MAX
-"""The records of so many keys are read at once, the most similar first."""
+"""The number of patient keys whose records are loaded at once, the most similar first."""
 
 
 @dataclass(slots=True)
 class Candidates:
-    """What one search has read so far. ``known`` has the patients whose records were read, by id."""
+    """Everything that one search has loaded so far."""
 
     tx: Transaction
     known: dict[str, Known]
+    """The patients whose records have been loaded, by patient ID."""
     unread: Unread
+    """The cache of records that await projection."""
     counts: Counts = field(default_factory=Counts)
+    """The frequencies of names, streets and phones."""
     _keys: set[str] = field(default_factory=set)
+    """The patient keys whose records have been loaded."""
     _forms: dict[tuple[str, bool], set[Identity]] = field(default_factory=dict)
+    """The candidates, by birth date and by whether they are animals."""
     _alike: dict[str, set[Identity]] = field(default_factory=dict)
-    """The written forms in the newest records, by the sound of their names."""
+    """The patients in unread records, by the phonetic codes of their names."""
 
     async def around(
         self, last_name: str, first_name: str, born_on: str, zip_code: str = "", *, animals: bool = False
     ) -> set[Identity]:
-        """Return the written forms with this birth date or this sound, also those in the newest records."""
-        await self.unread.read([born_on])  # first, because the projection may move on
-        alike = await self.unread_alike(last_name, first_name)
-        found = await identities.candidates(
+        """Return the candidates with this birth date, or with similar-sounding names and a related date or ZIP code."""
+        await self.unread.read([born_on])  # This comes before the index, because the projection may advance meanwhile.
+        similar_sounding = await self.unread_alike(last_name, first_name)
+        indexed = await identities.candidates(
             self.tx, born_on=born_on, sounds=sounds_of(last_name, first_name), zip_code=zip_code, is_animal=animals
         )
-        new = [*map(identity_in, self.unread.of_day(born_on))]
-        new += [one for one in alike if identities.is_near(one, born_on=born_on, zip_code=zip_code)]
-        forms = self._forms[born_on, animals] = {*found, *(one for one in new if one.is_animal == animals)}
-        self.unread.note({one.patient_key: one.born_on for one in forms})
-        return forms
+        unindexed = [identity_in(row) for row in self.unread.of_day(born_on)]
+        for identity in similar_sounding:
+            if identities.is_near(identity, born_on=born_on, zip_code=zip_code):
+                unindexed.append(identity)
+        candidates = {*indexed, *(identity for identity in unindexed if identity.is_animal == animals)}
+        self._forms[born_on, animals] = candidates
+        self.unread.note({identity.patient_key: identity.born_on for identity in candidates})
+        return candidates
 
     async def unread_alike(self, last_name: str, first_name: str) -> set[Identity]:
-        """Return the written forms in the newest records whose names sound like these."""
+        """Return the patients in unread records whose names sound like these."""
         sounds = sounds_of(last_name, first_name)
         if sounds not in self._alike:
-            written = await self.unread.of_sound(sound_number(last_name, first_name))
-            self._alike[sounds] = {identity_of(Person._make(one)) for one in written if sounds_of(*one[:2]) == sounds}
+            rows = await self.unread.of_sound(sound_number(last_name, first_name))
+            people = map(Person._make, rows)
+            self._alike[sounds] = {
+                identity_of(person) for person in people if sounds_of(person.last_name, person.first_name) == sounds
+            }
         return self._alike[sounds]
 
     async def read(self, keys: Iterable[str]) -> None:
-        """Read the records under the first of these keys that are new."""
-        if new := [key for key in dict.fromkeys(keys) if key not in self._keys][:_KEYS_MAX]:
-            self._keys.update(new)
-            self.known |= {one.patient_id: one for one in await known_with(self.unread, new)}
+        """Load the patients under these keys into ``known``. Pass the most promising keys first, because there is a limit."""
+        new_keys = [key for key in dict.fromkeys(keys) if key not in self._keys]
+        batch = new_keys[:_KEYS_MAX]
+        if batch:
+            self._keys.update(batch)
+            patients = await known_with(self.unread, batch)
+            self.known |= {patient.patient_id: patient for patient in patients}
 
     async def near(self, forms: Iterable[Identity], *, animals: bool) -> set[Identity]:
-        """Return the candidates of these written forms whose records are not read yet."""
-        near = set()
-        for one in forms:
-            if (one.born_on, animals) not in self._forms:
-                await self.around(one.last_name, one.first_name, one.born_on, one.zip, animals=animals)
-            near |= self._forms[one.born_on, animals]
-        return {one for one in near if one.patient_key not in self._keys}
+        """Return the candidates for the index entries in ``forms``, except those whose records are already loaded."""
+        candidates = set()
+        for identity in forms:
+            if (identity.born_on, animals) not in self._forms:
+                await self.around(
+                    identity.last_name, identity.first_name, identity.born_on, identity.zip, animals=animals
+                )
+            candidates |= self._forms[identity.born_on, animals]
+        return {candidate for candidate in candidates if candidate.patient_key not in self._keys}
 
 
 def best_first(scored: Iterable[tuple[bool, float, Identity]]) -> list[tuple[bool, float, Identity]]:
-    """Order written forms: the exact ones first, then by their score."""
+    """Sort tuples of (is exact, score, index entry): the exact matches first, and then by descending score."""
     return sorted(scored, reverse=True)
 
 
 def identities_in(entries: Iterable[Entry]) -> set[Identity]:
-    """Return the written forms of some records, as the index has them."""
-    return {identity_in(one.row, one.key) for one in differing(entries)}
+    """Return the index entries for some parsed records."""
+    return {identity_in(entry.row, entry.key) for entry in differing(entries)}

@@ -1,4 +1,9 @@
-"""Patient: keys are merged, split, told apart by decision; alerts posted and withdrawn (rule 28). Nothing is ever lost."""
+"""Handle decisions to merge, split and separate patients, and the posting and withdrawal of patient alerts (rule 28).
+
+A patient key is a hash of the names, birth date and sex. A patient ID is a key, followed by a suffix if an administrator has
+separated ("told apart") the people who share that key. A proposal is a possible match between two patients, or a possible mix-up
+of two people under one ID. No decision loses data. ``treatments.mark`` flags patients so that their treatments are recounted.
+"""
 
 from __future__ import annotations
 
@@ -37,31 +42,32 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     """
     message = context.message
     await patients.lock_decisions(context.tx)
-    await _check_persons(context, {message.patient_id, *message.same_as})
-    into = await patients.patient_of(context.tx, message.patient_id)
-    merging = {await patients.patient_of(context.tx, one) for one in message.same_as} - {into}
-    every = [(key, was) for was, keys in (await patients.keys_of(context.tx, merging)).items() for key in keys]
-    if not every:
-        return Done({"patient_id": into, "merged": 0})
-    decision = _decision(context)
-    for key, was in sorted(every):
-        await patients.merge(context.tx, key, was=was, becomes=into, decision=decision)
-    keys = {key for key, _ in every}
-    no = await proposals.note_merge(context.tx, merging, into, keys, decision)
-    await treatments.mark(context.tx, {into, *keys})
-    return Done({"patient_id": into, "merged": len(every), "proposal": no})
+    await _check_ids_are_unambiguous(context, {message.patient_id, *message.same_as})
+    target_id = await patients.patient_of(context.tx, message.patient_id)
+    source_ids = {await patients.patient_of(context.tx, patient_id) for patient_id in message.same_as} - {target_id}
+    keys_by_source = await patients.keys_of(context.tx, source_ids)
+    moves = [(key, source_id) for source_id, keys in keys_by_source.items() for key in keys]
+    if not moves:
+        return Done({"patient_id": target_id, "merged": 0})
+    decision = _build_decision(context)
+    for key, source_id in sorted(moves):
+        await patients.merge(context.tx, key, was=source_id, becomes=target_id, decision=decision)
+    moved_keys = {key for key, _ in moves}
+    proposal_number = await proposals.note_merge(context.tx, source_ids, target_id, moved_keys, decision)
+    await treatments.mark(context.tx, {target_id, *moved_keys})
+    return Done({"patient_id": target_id, "merged": len(moves), "proposal": proposal_number})
 
 
 @handles(PatientMergeUndone)
 async def merge_undone(context: HandlerContext[PatientMergeUndone]) -> Done:
     """Give every id back to the patient to whom it belonged before a merge (rule 119)."""
-    proposal = await _proposal(context)
+    proposal = await _lock_and_load_proposal(context)
     if proposal.state != "merged" or proposal.merge_seq is None:
         raise Refuse(
             "not_merged", f"These patients are not merged. The proposal is {proposal.state}.", field="proposal"
         )
-    concerned = await patients.part(context.tx, "undone", _decision(context), merge_seq=proposal.merge_seq)
-    return await _parted(context, concerned)
+    affected_ids = await patients.part(context.tx, "undone", _build_decision(context), merge_seq=proposal.merge_seq)
+    return await _finish_split(context, affected_ids)
 
 
 @handles(PatientSplit)
@@ -69,32 +75,39 @@ async def split(context: HandlerContext[PatientSplit]) -> Done:
     """Take one patient out of a merge, with all ids that it had before (rule 119)."""
     message = context.message
     await patients.lock_decisions(context.tx)
-    was = await patients.patient_of(context.tx, message.patient_id)
-    if message.split_off == was or await patients.patient_of(context.tx, message.split_off) != was:
+    current_id = await patients.patient_of(context.tx, message.patient_id)
+    if message.split_off == current_id or await patients.patient_of(context.tx, message.split_off) != current_id:
         raise Refuse("not_merged", "No key of this name was merged into the patient.", field="split_off")
-    await _parted(context, await patients.part(context.tx, "split", _decision(context), patient=message.split_off))
+    affected_ids = await patients.part(context.tx, "split", _build_decision(context), patient=message.split_off)
+    await _finish_split(context, affected_ids)
     return Done({"patient_id": message.split_off})
 
 
-async def _parted(context: HandlerContext[Any], concerned: Set[str]) -> Done:
+async def _finish_split(context: HandlerContext[Any], affected_ids: Set[str]) -> Done:
     """Count the patients again, and return those who are separate now."""
-    await proposals.note_parting(context.tx, sorted(concerned), _decision(context))
-    await treatments.mark(context.tx, concerned)
-    now: list[JsonValue] = [*sorted({await patients.patient_of(context.tx, one) for one in concerned})]
-    return Done({"patient_ids": now})
+    await proposals.note_parting(context.tx, sorted(affected_ids), _build_decision(context))
+    await treatments.mark(context.tx, affected_ids)
+    current_ids = {await patients.patient_of(context.tx, patient_id) for patient_id in affected_ids}
+    sorted_ids: list[JsonValue] = [*sorted(current_ids)]
+    return Done({"patient_ids": sorted_ids})
 
 
 @handles(PatientMergeDeclined)
 async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
     """Decline a proposal, and all others about the same persons. It returns only with new evidence (rule 118)."""
-    proposal = await _proposal(context)
+    proposal = await _lock_and_load_proposal(context)
     if proposal.state != "open":
         raise Refuse("not_open", f"The proposal is {proposal.state.replace('_', ' ')} already.", field="proposal")
-    persons = [await patients.patient_of(context.tx, one) for one in (proposal.patient_id, proposal.other_id) if one]
+    proposed_ids = [patient_id for patient_id in (proposal.patient_id, proposal.other_id) if patient_id]
+    persons = [await patients.patient_of(context.tx, patient_id) for patient_id in proposed_ids]
     keys = await patients.keys_of(context.tx, persons)
-    same = [] if proposal.is_mix else await proposals.between(context.tx, keys[persons[0]], keys[persons[1]])
-    for no in {proposal.no, *(one.no for one in same)}:
-        await proposals.decide(context.tx, no, "declined", _decision(context))
+    proposal_numbers = {proposal.no}
+    if not proposal.is_mix:  # A possible mix-up has only one patient ID.
+        person, other_person = persons
+        related = await proposals.between(context.tx, keys[person], keys[other_person])
+        proposal_numbers.update(other.no for other in related)
+    for number in proposal_numbers:
+        await proposals.decide(context.tx, number, "declined", _build_decision(context))
     # For alerts, the records of namesakes now count together, and those of two patients no longer do.
     await treatments.mark(context.tx, [key for person in persons for key in keys[person]])
     return DONE
@@ -103,15 +116,15 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
 @handles(PatientMixReopened)
 async def mix_reopened(context: HandlerContext[PatientMixReopened]) -> Done:
     """Let a closed report of two people wait for a decision again. Its namesakes no longer count together."""
-    proposal = await _proposal(context)
+    proposal = await _lock_and_load_proposal(context)
     if not proposal.is_mix or proposal.state != "declined":
         raise Refuse("not_closed", "This is not a closed report of two people.", field="proposal")
-    await proposals.reopen_mix(context.tx, proposal.patient_id, _decision(context))
+    await proposals.reopen_mix(context.tx, proposal.patient_id, _build_decision(context))
     await treatments.mark(context.tx, [proposal.patient_id])
     return DONE
 
 
-async def _proposal(context: HandlerContext[Any]) -> Proposal:
+async def _lock_and_load_proposal(context: HandlerContext[Any]) -> Proposal:
     await patients.lock_decisions(context.tx)
     proposal = await proposals.get(context.tx, context.message.proposal)
     if proposal is None:
@@ -119,7 +132,7 @@ async def _proposal(context: HandlerContext[Any]) -> Proposal:
     return proposal
 
 
-def _decision(context: HandlerContext[Any]) -> Decision:
+def _build_decision(context: HandlerContext[Any]) -> Decision:
     message = context.message
     return Decision(by=message.administrator, reason=message.reason, now=context.now, seq=context.seq)
 
@@ -132,12 +145,14 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     """
     key = context.message.patient_id
     await _check_not_merged(context, context.message)
-    if not await patients.tell_apart(context.tx, key, _decision(context)):
+    if not await patients.tell_apart(context.tx, key, _build_decision(context)):
         raise Refuse("told_apart", "The persons of this key are told apart already.", field="patient_id")
-    await _count_again(context, key, "told_apart")
-    whose, records = await concerned_by(context.tx, [key]), await treatments.records_since(context.tx, {key: 0})
-    found: list[JsonValue] = [*sorted({patient for one in records if (patient := whose.owner_of(one))})]
-    return Done({"patient_ids": found})
+    await _queue_recount(context, key, "told_apart")
+    lookup = await concerned_by(context.tx, [key])
+    records = await treatments.records_since(context.tx, {key: 0})  # Starting from 0 selects all of them.
+    owners = {lookup.owner_of(record) for record in records}
+    patient_ids: list[JsonValue] = [*sorted(owner for owner in owners if owner)]
+    return Done({"patient_ids": patient_ids})
 
 
 @handles(PatientRejoined)
@@ -145,16 +160,16 @@ async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
     """Assign all records of a key to one person again."""
     key = context.message.patient_id
     await _check_not_merged(context, context.message)
-    if not await patients.rejoin(context.tx, key, _decision(context)):
+    if not await patients.rejoin(context.tx, key, _build_decision(context)):
         raise Refuse("not_told_apart", "The persons of this key are not told apart.", field="patient_id")
-    await _count_again(context, key, "declined")
+    await _queue_recount(context, key, "declined")
     return Done({"patient_id": key})
 
 
-async def _count_again(context: HandlerContext[Any], key: str, state: State) -> None:
+async def _queue_recount(context: HandlerContext[Any], key: str, state: State) -> None:
     """Count the records of a key again, and compare its persons with others again."""
     await treatments.mark(context.tx, [key])
-    await proposals.end_for(context.tx, key, state, _decision(context))
+    await proposals.end_for(context.tx, key, state, _build_decision(context))
     await identities.compare_again(context.tx, key)
 
 
@@ -166,15 +181,16 @@ async def _check_not_merged(context: HandlerContext[Any], message: PatientToldAp
         raise Refuse("merged", text, field="patient_id")
 
 
-async def _check_persons(context: HandlerContext[PatientMerged], ids: Set[str]) -> None:
+async def _check_ids_are_unambiguous(context: HandlerContext[PatientMerged], ids: Set[str]) -> None:
     """Refuse ids that do not name exactly one person."""
-    named_by = {one: key_and_part(one) for one in sorted(ids)}
-    known = await patients.told_apart(context.tx, (key for key, _ in named_by.values()))
-    for one, (key, part) in named_by.items():
-        field = "patient_id" if one == context.message.patient_id else "same_as"
-        if known.get(key, False) and not part:
-            raise Refuse("told_apart", f"Two persons share {one}: name the one that is meant.", field=field)
-        if part and not known.get(key, False):
+    key_and_suffix_by_id = {patient_id: key_and_part(patient_id) for patient_id in sorted(ids)}
+    separations = await patients.told_apart(context.tx, (key for key, _ in key_and_suffix_by_id.values()))
+    for patient_id, (key, suffix) in key_and_suffix_by_id.items():
+        field = "patient_id" if patient_id == context.message.patient_id else "same_as"
+        is_separated = separations.get(key, False)
+        if is_separated and not suffix:
+            raise Refuse("told_apart", f"Two persons share {patient_id}: name the one that is meant.", field=field)
+        if suffix and not is_separated:
             raise Refuse("not_told_apart", f"The persons of {key} are not told apart.", field=field)
 
 
@@ -195,14 +211,14 @@ async def alert_posted(context: HandlerContext[PatientAlertPosted]) -> Done:
 async def alert_withdrawn(context: HandlerContext[PatientAlertWithdrawn]) -> Done:
     """Withdraw an alert, but keep it in the store. Its author and every administrator may do this (rule 28)."""
     message = context.message
-    known = await alerts.get(context.tx, message.alert_id)
-    if known is None:
+    alert = await alerts.get(context.tx, message.alert_id)
+    if alert is None:
         raise Refuse("alert_unknown", "No alert of this id was posted.", field="alert_id")
-    if message.administrator is None and message.author != known.author_id:
+    if message.administrator is None and message.author != alert.author_id:
         raise Refuse(
             "not_the_author", "Only its author or an administrator withdraws an alert (rule 28).", field="author"
         )
-    by = message.administrator or known.author_id
-    if not await alerts.withdraw(context.tx, message.alert_id, by=by, now=context.now):
+    withdrawn_by = message.administrator or alert.author_id
+    if not await alerts.withdraw(context.tx, message.alert_id, by=withdrawn_by, now=context.now):
         raise Refuse("alert_withdrawn", "The alert is withdrawn already.", field="alert_id")
     return DONE

@@ -1,7 +1,11 @@
-"""Find persons who may be one, from what is new: written forms, and prescriptions under two persons (rules 117, 118).
+"""Find patients who may be duplicates of each other, and propose merging them (rules 117, 118).
 
-Each new written form is compared with the few that an index finds, never with all. Only the projection calls this, when it has no
-other work. It first reads, and writes the result afterwards, so that nobody waits.
+There are three sources: new entries in the search index (``Identity``), blocking keys (hashes of a birth date with a phone or
+identity number) that two patients share, and prescriptions that were reported under two patients. A proposal is a possible
+match that an administrator decides, and its evidence is a set of short texts such as "same birth date".
+
+Each new index entry is compared only with the few that an index lookup finds. Only the projection (the background job that
+indexes records) calls this, when it has no other work. It reads first and writes afterward, so that nobody waits for it.
 """
 
 from __future__ import annotations
@@ -29,149 +33,211 @@ from store.patients.identities import Identity
 from store.reviews import projection_progress, spans, treatments
 from store.reviews.spans import Position, Span
 
-_FORMS_MAX: Final = 20
-"""So many new written forms are compared at once. With 20 million persons, each has about 700 candidates of 10 microseconds."""
+_IDENTITIES_MAX: Final = 20
+"""The number of new index entries per batch. With 20 million people, each has about 700 candidates at 10 microseconds each."""
 _PAIRS_MAX: Final = 50
-"""After so many similar pairs, the other written forms wait."""
+"""Once a batch has this many similar pairs, its remaining index entries wait for the next batch."""
 _PROPOSALS_MAX: Final = 25
-"""So many are written in one transaction. Each takes up to 2 ms, and others wait meanwhile."""
+"""The number of proposals per transaction. Each takes up to 2 ms, during which other writers wait."""
 _RECORDS_MAX: Final = 1000
+"""The number of new records that one batch scans."""
 _VALUES_MAX: Final = 500
-"""So many values are counted in one transaction. That takes about as long as the proposals of one."""
+"""The number of values counted per transaction. That takes about as long as a transaction of proposals."""
 _FILLS_MAX: Final = 5000
-"""So many records of one key are compared."""
+"""At most this many records of one patient key are compared."""
 _EVIDENCE: Final = frozenset({"last name", "first name", "birth date", "identity number", "street", "ZIP code"})
-"""The facts that stored evidence names. Another word would be new evidence, and bring declined proposals back (rule 118)."""
+"""The fields that stored evidence names. Another word would be new evidence, and would reopen declined proposals (rule 118)."""
 _UNKNOWN_SOUND: Final = "-"
 
 Pair = tuple[Form, Form]
+"""Two people, each identified by a patient key and a ZIP code."""
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """The result of a search: the compared written forms with the sound of the last name, and the evidence for each pair."""
+    """The result of one batch of the search for duplicates."""
 
     sounds: Mapping[Identity, str]
+    """The index entries that were compared, each with the phonetic code of its last name."""
     upto: int
+    """The sequence number of the last message whose records were scanned."""
     found: Mapping[tuple[str, str], Set[str]]
+    """The evidence for each pair of patient IDs to propose."""
     is_any_new: bool
+    """Whether the batch had any new index entries or records."""
     noticed: Noticed = field(default_factory=Noticed)
+    """The result of scanning the new records for blocking keys."""
     end: Position | None = None
-    """Where the search goes on. Without it, that is the message after ``upto``."""
+    """Where the next batch starts. If this is None, it starts at the message after ``upto``."""
     bits: Mapping[tuple[str, str], int] = field(default_factory=dict)
-    """The bits of those pairs that the model has proposed."""
+    """The scores of the pairs that the matching model proposed."""
 
 
 async def compare_new(tx: Transaction) -> Comparison:
-    """Compare some new written forms with similar ones, and look for prescriptions under two persons."""
-    new = await identities.not_compared(tx, most=_FORMS_MAX)
-    sounds = {one: sound_of(one.last_name) or _UNKNOWN_SOUND for one in new}
-    counts, likely = Counts(), set[Pair]()
-    await read_counts(tx, map(form_of_identity, new), counts)
-    compared: dict[Identity, str] = {}
-    for one in new:
-        if len(likely) >= _PAIRS_MAX:
-            break
-        likely |= {(_form(one), _form(other)) for other in await _similar(tx, one, sounds, counts)}
-        compared[one] = sounds[one]
-    start, read = await spans.position(tx, "proposals"), (await projection_progress.progress(tx)).passed_seq
-    span = await spans.next_span(tx, start, upto=read, limit=_RECORDS_MAX)
+    """Search the next batch of new index entries and records for duplicates. This writes nothing."""
+    counts = Counts()
+    new_identities = await identities.not_compared(tx, most=_IDENTITIES_MAX)
+    compared, new_pairs = await _pair_new_identities(tx, new_identities, counts)
+
+    start = await spans.position(tx, "proposals")
+    progress = await projection_progress.progress(tx)
+    span = await spans.next_span(
+        tx, start, upto=progress.passed_seq, limit=_RECORDS_MAX
+    )  # A span is a range of records.
     has_records = span.end != start
-    shared = await _prescriptions(tx, span) if has_records else {}
-    noticed = await notice_in(tx, span) if has_records else Noticed()
-    likely |= noticed.pairs
-    verdicts = await _probable(tx, likely | noticed.earlier_pairs, counts)
-    person_of = await persons_of(tx, {form for pair in (*shared, *verdicts) for form in pair})
-    found: dict[tuple[str, str], set[str]] = defaultdict(set)
-    bits: dict[tuple[str, str], int] = {}
-    for pair, facts in shared.items():
-        found[person_of[pair[0]], person_of[pair[1]]] |= facts
-    for pair, verdict in verdicts.items():
-        ids = person_of[pair[0]], person_of[pair[1]]
-        if ids[0] != ids[1] and (pair in likely or not await proposals.about(tx, *ids)):
-            found[ids] |= _evidence(verdict)
-            bits[ids] = max(bits.get(ids, 0), int(verdict.bits))
-    return Comparison(compared, span.upto, found, bool(new) or has_records, noticed, span.end, bits)
+    shared_prescriptions = await _find_shared_prescriptions(tx, span) if has_records else {}
+    scan = await notice_in(tx, span) if has_records else Noticed()
+    new_pairs |= scan.pairs
+
+    verdicts = await _select_probable_pairs(tx, new_pairs | scan.earlier_pairs, counts)
+    evidence, scores = await _collect_evidence(tx, shared_prescriptions, verdicts, new_pairs)
+    return Comparison(
+        sounds=compared,
+        upto=span.upto,
+        found=evidence,
+        is_any_new=bool(new_identities) or has_records,
+        noticed=scan,
+        end=span.end,
+        bits=scores,
+    )
+
+
+async def _pair_new_identities(
+    tx: Transaction, new_identities: Sequence[Identity], counts: Counts
+) -> tuple[dict[Identity, str], set[Pair]]:
+    """Return the index entries that were compared, with the phonetic codes of their last names, and the similar pairs."""
+    sounds = {identity: sound_of(identity.last_name) or _UNKNOWN_SOUND for identity in new_identities}
+    await read_counts(tx, map(form_of_identity, new_identities), counts)
+    compared = {}
+    pairs: set[Pair] = set()
+    for identity in new_identities:
+        if len(pairs) >= _PAIRS_MAX:
+            break
+        for other in await _find_similar_identities(tx, identity, sounds, counts):
+            pairs.add(((identity.patient_key, identity.zip), (other.patient_key, other.zip)))
+        compared[identity] = sounds[identity]
+    return compared, pairs
+
+
+async def _collect_evidence(
+    tx: Transaction,
+    shared_prescriptions: Mapping[Pair, set[str]],
+    verdicts: Mapping[Pair, Verdict],
+    new_pairs: Set[Pair],
+) -> tuple[dict[tuple[str, str], set[str]], dict[tuple[str, str], int]]:
+    """Return the evidence and the best score for each pair of current patient IDs.
+
+    A pair that is not new counts only if it has no proposal yet.
+    """
+    people = {person for pair in (*shared_prescriptions, *verdicts) for person in pair}
+    patient_ids = await persons_of(tx, people)
+    evidence: dict[tuple[str, str], set[str]] = defaultdict(set)
+    scores: dict[tuple[str, str], int] = {}
+    for (person, other), reasons in shared_prescriptions.items():
+        evidence[patient_ids[person], patient_ids[other]] |= reasons
+    for (person, other), verdict in verdicts.items():
+        patient_id = patient_ids[person]
+        other_id = patient_ids[other]
+        if patient_id == other_id:
+            continue
+        if (person, other) in new_pairs or not await proposals.about(tx, patient_id, other_id):
+            id_pair = (patient_id, other_id)
+            evidence[id_pair] |= _describe_evidence(verdict)
+            scores[id_pair] = max(scores.get(id_pair, 0), int(verdict.bits))
+    return evidence, scores
 
 
 def writes_of(result: Comparison, *, now: datetime) -> Iterator[Callable[[Transaction], Awaitable[None]]]:
-    """Yield the transactions that store a result. Only the last moves the search on; repeating the others changes nothing."""
-    found = [*sorted(result.found.items()), *(((key, ""), facts) for key, facts in result.noticed.namesakes)]
-    for start in range(0, len(found), _PROPOSALS_MAX):
-        yield partial(_propose, found=found[start : start + _PROPOSALS_MAX], bits=result.bits, now=now)
+    """Yield the transactions that store a batch. Only the last one advances the search, and the others are idempotent."""
+    merge_proposals = sorted(result.found.items())
+    # A proposal to separate namesakes has no second ID.
+    split_proposals = [((patient_id, ""), evidence) for patient_id, evidence in result.noticed.namesakes]
+    pending = [*merge_proposals, *split_proposals]
+    for start in range(0, len(pending), _PROPOSALS_MAX):
+        yield partial(_store_proposals, batch=pending[start : start + _PROPOSALS_MAX], scores=result.bits, now=now)
     uncounted = sorted(result.noticed.uncounted.items())
     for start in range(0, len(uncounted), _VALUES_MAX):
         yield partial(value_counts.add, uncounted=dict(uncounted[start : start + _VALUES_MAX]))
-    yield partial(_note_compared, result=result)
+    yield partial(_store_progress, result=result)
 
 
-async def _propose(
+async def _store_proposals(
     tx: Transaction,
-    found: Iterable[tuple[tuple[str, str], Set[str]]],
-    bits: Mapping[tuple[str, str], int],
+    batch: Iterable[tuple[tuple[str, str], Set[str]]],
+    scores: Mapping[tuple[str, str], int],
     now: datetime,
 ) -> None:
-    for ids, facts in found:
-        await proposals.propose(tx, *ids, facts, now=now, bits=bits.get(ids))
-        if ids in bits:  # their records may now count together for alerts (rule 29)
-            await treatments.mark(tx, ids)
+    for id_pair, evidence in batch:
+        await proposals.propose(tx, *id_pair, evidence, now=now, bits=scores.get(id_pair))
+        if id_pair in scores:  # Their records may now count together for alerts, so flag both for a recount (rule 29).
+            await treatments.mark(tx, id_pair)
 
 
-async def _note_compared(tx: Transaction, result: Comparison) -> None:
+async def _store_progress(tx: Transaction, result: Comparison) -> None:
     await blocking_keys.add(tx, result.noticed.clues)
     await identities.note_compared(tx, result.sounds)
     await spans.move_to(tx, "proposals", result.end or Position(result.upto + 1))
 
 
-async def _similar(tx: Transaction, one: Identity, sounds: Mapping[Identity, str], counts: Counts) -> list[Identity]:
-    """Return the written forms whose records may show that they are the same person.
+async def _find_similar_identities(
+    tx: Transaction, identity: Identity, batch_sounds: Mapping[Identity, str], counts: Counts
+) -> list[Identity]:
+    """Return the index entries whose records may show that they are the same person as ``identity``.
 
-    ``sounds`` has the forms that are compared now. The index of last names does not have them yet.
+    ``batch_sounds`` has the entries of the current batch, which the phonetic index of last names does not have yet.
     """
-    heard = sounds_of(one.last_name, one.first_name)
-    near = {
-        *await identities.candidates(tx, born_on=one.born_on, sounds=heard, zip_code=one.zip, is_animal=False),
-        *await identities.same_home(tx, last_sound=sounds[one], zip_code=one.zip),
-        *(other for other, sound in sounds.items() if (sound, other.zip) == (sounds[one], one.zip)),
-    }
-    form = form_of_identity(one)
-    others = (other for other in near if other.patient_key != one.patient_key)
-    return [other for other in others if may_reach(compare(form, form_of_identity(other), counts), "probable")]
+    name_sounds = sounds_of(identity.last_name, identity.first_name)
+    last_sound = batch_sounds[identity]
+    by_date_or_sound = await identities.candidates(
+        tx, born_on=identity.born_on, sounds=name_sounds, zip_code=identity.zip, is_animal=False
+    )
+    by_zip = await identities.same_home(tx, last_sound=last_sound, zip_code=identity.zip)
+    in_batch = [other for other, sound in batch_sounds.items() if sound == last_sound and other.zip == identity.zip]
+    variant = form_of_identity(identity)
+    similar = []
+    for other in {*by_date_or_sound, *by_zip, *in_batch}:
+        if other.patient_key == identity.patient_key:
+            continue
+        verdict = compare(variant, form_of_identity(other), counts)
+        if may_reach(verdict, "probable"):
+            similar.append(other)
+    return similar
 
 
-def _form(one: Identity) -> Form:
-    return one.patient_key, one.zip
-
-
-async def _probable(tx: Transaction, pairs: Collection[Pair], counts: Counts) -> Mapping[Pair, Verdict]:
-    """Return the pairs that are probably one person, judged by their records."""
-    written: dict[Form, set[model.Form]] = defaultdict(set)
-    for key in sorted({key for pair in pairs for key, _ in pair}):
-        for entry in differing_in(await fills.of_keys(tx, [key], from_on=date.min, to_on=date.max, most=_FILLS_MAX)):
+async def _select_probable_pairs(tx: Transaction, pairs: Collection[Pair], counts: Counts) -> Mapping[Pair, Verdict]:
+    """Return the pairs that are probably one person, judged by their full records."""
+    variants_by_person: dict[Form, set[model.Form]] = defaultdict(set)
+    for key in sorted({key for pair in pairs for key, _zip in pair}):
+        rows = await fills.of_keys(tx, [key], from_on=date.min, to_on=date.max, most=_FILLS_MAX)
+        for entry in differing_in(rows):
             if entry.traits.animal is None:
-                written[entry.key, entry.zip].add(entry.form)
-    await read_counts(tx, (form for forms in written.values() for form in forms), counts)
-    with_records = (pair for pair in sorted(pairs) if pair[0] in written and pair[1] in written)
-    verdicts = {pair: best_of(written[pair[0]], written[pair[1]], counts) for pair in with_records}
-    return {pair: verdict for pair, verdict in verdicts.items() if verdict.is_probable}
+                variants_by_person[entry.key, entry.zip].add(entry.form)
+    await read_counts(tx, (variant for variants in variants_by_person.values() for variant in variants), counts)
+
+    probable = {}
+    for person, other in sorted(pairs):
+        if person in variants_by_person and other in variants_by_person:
+            verdict = best_of(variants_by_person[person], variants_by_person[other], counts)
+            if verdict.is_probable:
+                probable[person, other] = verdict
+    return probable
 
 
-def _evidence(verdict: Verdict) -> set[str]:
-    same = {f"same {fact}" for fact in verdict.agrees if fact in _EVIDENCE}
-    return same | {f"similar {fact}" for fact in verdict.resembles}
+def _describe_evidence(verdict: Verdict) -> set[str]:
+    same = {f"same {field_name}" for field_name in verdict.agrees if field_name in _EVIDENCE}
+    return same | {f"similar {field_name}" for field_name in verdict.resembles}
 
 
-async def _prescriptions(tx: Transaction, span: Span) -> Mapping[Pair, set[str]]:
-    """Return the persons under whom one prescription stands: same pharmacy, prescription number and date written."""
-    found: dict[Pair, set[str]] = defaultdict(set)
+async def _find_shared_prescriptions(tx: Transaction, span: Span) -> Mapping[Pair, set[str]]:
+    """Return the pairs of people who have one prescription: the same pharmacy, prescription number and date written."""
+    evidence: dict[Pair, set[str]] = defaultdict(set)
     for row in await proposals.shared_prescriptions_in(tx, span):
-        dispenser, number, *facts = row
-        one, other = _form_of(facts[:5]), _form_of(facts[5:])
-        if one[0] != other[0]:
-            found[one, other].add(f"one prescription: {number} of pharmacy {dispenser}")
-    return found
-
-
-def _form_of(facts: Sequence[str]) -> Form:
-    person = Person(*facts)
-    return patient_key(person), short_zip(person.zip)
+        dispenser, prescription_number, last_name, first_name, born_on, gender, zip_code, *other_columns = row
+        person = Person(last_name, first_name, born_on, gender, zip_code)
+        other = Person(*other_columns)
+        key = patient_key(person)
+        other_key = patient_key(other)
+        if key != other_key:
+            pair = ((key, short_zip(person.zip)), (other_key, short_zip(other.zip)))
+            evidence[pair].add(f"one prescription: {prescription_number} of pharmacy {dispenser}")
+    return evidence

@@ -1,8 +1,16 @@
-"""Find who may be the same patient as one who was found, by their records alone (rule 85)."""
+"""Find other patients who may be the same person as a patient whom a search found (rule 85).
+
+These hints come from comparing the patients' records, not from what the user typed. A name variant (``Form``) is one way in
+which records describe a patient, an ``Entry`` is a parsed record, and an ``Identity`` is an entry in the search index. The
+likeness of two patients is "none", "weak", "probable" or "same". A proposal is a possible match for an administrator to decide.
+
+A patient's ``decided_id`` is their ID by administrators' decisions alone. Every ID begins with the patient key, a hash of the
+names, birth date and sex.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
 from handlers.patients.birth_dates import has_same_name, keys_to_compare
@@ -19,151 +27,198 @@ from handlers.patients.persons import Known, entries_of
 from handlers.patients.value_frequencies import read_counts
 from store.patients import blocking_keys, proposals
 from store.patients.identities import Identity
+from store.reviews.treatments import RecordKey
 
 
 @dataclass(frozen=True, slots=True)
 class Hints:
-    """Compares the patients of one search with each other. What the user typed has no part in it."""
+    """Compares the patients of one search with each other."""
 
     _candidates: Candidates
+    """The search's cache. Its ``read`` loads the patients under some keys into its ``known`` dictionary."""
 
     async def beside(self, people: Collection[str], born_on: Iterable[str] = ()) -> list[Match]:
-        """Return who may be one of these patients under another id, judged by their own records (rule 85). Weak ones are last."""
-        await self._candidates.unread.read(born_on)
-        await self._candidates.read(one[:KEY_DIGITS] for one in people)
-        own = entries_of(people, [*self._candidates.known.values()])
-        if not own:
+        """Return the patients who may be one of ``people`` under another ID (rule 85). Weak matches come last.
+
+        ``people`` are patient IDs. Pass their birth dates to include their records that are not indexed yet.
+        """
+        candidates = self._candidates
+        await candidates.unread.read(born_on)
+        await candidates.read(patient_id[:KEY_DIGITS] for patient_id in people)
+        own_entries = entries_of(people, [*candidates.known.values()])
+        if not own_entries:
             return []
-        records = {one.record for one in own}
-        selves = [
-            one for one in self._candidates.known.values() if any(entry.record in records for entry in one.entries)
+        own_fill_keys = {entry.record for entry in own_entries}
+        own_patients = [
+            patient
+            for patient in candidates.known.values()
+            if any(entry.record in own_fill_keys for entry in patient.entries)
         ]
-        proposed = await proposals.proposed_with(self._candidates.tx, {one.decided_id for one in selves})
-        await self._candidates.read(one[:KEY_DIGITS] for one in proposed)
-        if any(one.traits.animal is not None for one in own):
-            return await self._animals_beside(own)
-        forms = forms_in(own)
-        await self._read_related(own, forms)
-        await self._read_other_birth_dates(own)
-        others = [
-            (one, unreleased)
-            for one in self._candidates.known.values()
-            if not one.is_animal and (unreleased := [entry for entry in one.entries if entry.record not in records])
-        ]
+        proposed_ids = await proposals.proposed_with(candidates.tx, {patient.decided_id for patient in own_patients})
+        await candidates.read(patient_id[:KEY_DIGITS] for patient_id in proposed_ids)
+        if any(entry.traits.animal is not None for entry in own_entries):
+            return await self._find_similar_animals(own_entries)
+
+        own_variants = forms_in(own_entries)
+        await self._load_similar_people(own_entries, own_variants)
+        await self._load_people_with_other_birth_dates(own_entries)
+        others = self._list_other_people(own_fill_keys)
         if others:
-            await read_counts(
-                self._candidates.tx,
-                forms_in([*own, *(entry for _, some in others for entry in some)]),
-                self._candidates.counts,
-            )
-        found = []
-        for one, entries in others:
-            written = {entry.form: entry for entry in differing(entries)}
-            verdict = best_of(forms, written, self._candidates.counts)
-            if verdict.likeness != "none" or one.decided_id in proposed:
-                entry = written[verdict.forms[1]]
-                match = match_of(one, identity_in(entry.row, entry.key), verdict.bits, is_exact=False)
-                found.append(replace(match, likeness=await self._likeness(verdict, one, selves), verdict=verdict))
-        return sorted(found, key=lambda match: (match.likeness == "weak", -match.points, match.patient_id))
+            other_entries = [entry for _, entries in others for entry in entries]
+            await read_counts(candidates.tx, forms_in([*own_entries, *other_entries]), candidates.counts)
+
+        matches = []
+        for patient, entries in others:
+            entry_by_variant = {entry.form: entry for entry in differing(entries)}
+            verdict = best_of(own_variants, entry_by_variant, candidates.counts)
+            if verdict.likeness != "none" or patient.decided_id in proposed_ids:
+                _own_variant, best_variant = verdict.forms
+                entry = entry_by_variant[best_variant]
+                match = match_of(patient, identity_in(entry.row, entry.key), verdict.bits, is_exact=False)
+                likeness = await self._decide_likeness(verdict, patient, own_patients)
+                matches.append(replace(match, likeness=likeness, verdict=verdict))
+        return sorted(matches, key=lambda match: (match.likeness == "weak", -match.points, match.patient_id))
+
+    def _list_other_people(self, own_fill_keys: Set[RecordKey]) -> list[tuple[Known, list[Entry]]]:
+        """Return each loaded person who has records other than these fills, with those records."""
+        others = []
+        for patient in self._candidates.known.values():
+            if patient.is_animal:
+                continue
+            entries = [entry for entry in patient.entries if entry.record not in own_fill_keys]
+            if entries:
+                others.append((patient, entries))
+        return others
 
     async def with_differences(self, listed: Sequence[Match]) -> list[Match]:
-        """Return a list in which each person is compared with the most alike other one. The rest keep the comparison as typed.
+        """Compare each listed person with the most similar other one. Those without one keep their comparison with the query.
 
-        Two namesakes fit the typed facts equally well. What helps the user is how they differ from each other.
+        Two namesakes fit the query equally well, so what helps the user is how they differ from each other.
         """
-        people = (self._candidates.known[match.patient_id] for match in listed)
-        forms = {person.patient_id: person.forms for person in people if not person.is_animal}
-        if len(forms) < 2:
+        candidates = self._candidates
+        patients = (candidates.known[match.patient_id] for match in listed)
+        variants_by_id = {patient.patient_id: patient.forms for patient in patients if not patient.is_animal}
+        if len(variants_by_id) < 2:
             return [*listed]
-        await read_counts(
-            self._candidates.tx, (form for some in forms.values() for form in some), self._candidates.counts
-        )
-        compared = []
-        for match in listed:
-            own = forms.get(match.patient_id)
-            others = {patient_id: some for patient_id, some in forms.items() if own and some is not own}
-            verdicts = {
-                patient_id: best_of(own or (), some, self._candidates.counts) for patient_id, some in others.items()
-            }
-            nearest = max(verdicts, key=lambda patient_id: verdicts[patient_id].rank, default=None)
-            if nearest is None or verdicts[nearest].likeness == "none":
-                compared.append(match)
-            else:
-                likeness = await self._likeness(
-                    verdicts[nearest], self._candidates.known[match.patient_id], [self._candidates.known[nearest]]
-                )
-                compared.append(replace(match, likeness=likeness, verdict=verdicts[nearest]))
-        return compared
+        all_variants = (variant for variants in variants_by_id.values() for variant in variants)
+        await read_counts(candidates.tx, all_variants, candidates.counts)
+        return [await self._compare_with_nearest(match, variants_by_id) for match in listed]
 
-    async def _likeness(self, verdict: Verdict, person: Known, others: Iterable[Known]) -> Likeness:
-        """Return how a person is named beside some others. What people have decided or seen beats the model."""
+    async def _compare_with_nearest(self, match: Match, variants_by_id: Mapping[str, set[Form]]) -> Match:
+        candidates = self._candidates
+        own_variants = variants_by_id.get(match.patient_id)
+        if not own_variants:  # This is an animal.
+            return match
+        verdicts = {
+            patient_id: best_of(own_variants, variants, candidates.counts)
+            for patient_id, variants in variants_by_id.items()
+            if patient_id != match.patient_id
+        }
+        nearest_id = max(verdicts, key=lambda patient_id: verdicts[patient_id].rank)
+        verdict = verdicts[nearest_id]
+        if verdict.likeness == "none":
+            return match
+        patient = candidates.known[match.patient_id]
+        likeness = await self._decide_likeness(verdict, patient, [candidates.known[nearest_id]])
+        return replace(match, likeness=likeness, verdict=verdict)
+
+    async def _decide_likeness(self, verdict: Verdict, person: Known, others: Iterable[Known]) -> Likeness:
+        """Return the likeness to show between a person and some others. Human decisions and observations override the model."""
         likeness: Likeness = "weak"
         for other in others:
-            if person.decided_id == other.decided_id:
-                stored: Sequence[proposals.Proposal] = ()
-            elif person.decided_id[:KEY_DIGITS] == other.decided_id[:KEY_DIGITS]:  # told apart
-                has_moved = verdict.has_second_fact and "ZIP code" in verdict.differs
-                if not (person.is_unclear or other.is_unclear or has_moved):
-                    continue
-                stored = ()
-            else:
-                stored = await proposals.about(self._candidates.tx, person.decided_id, other.decided_id)
-            if stored and all(proposal.state == "declined" for proposal in stored):
+            pair_proposals: Sequence[proposals.Proposal] = ()
+            if person.decided_id[:KEY_DIGITS] != other.decided_id[:KEY_DIGITS]:
+                pair_proposals = await proposals.about(self._candidates.tx, person.decided_id, other.decided_id)
+            elif person.decided_id != other.decided_id and _are_clearly_separated(verdict, person, other):
+                continue
+            if pair_proposals and all(proposal.state == "declined" for proposal in pair_proposals):
                 continue
             if verdict.is_probable:
                 return verdict.likeness
-            if any(proposal.state == "open" and proposal.is_witnessed for proposal in stored):
+            # A proposal is witnessed if a shared prescription or a user's choice supports it.
+            if any(proposal.state == "open" and proposal.is_witnessed for proposal in pair_proposals):
                 likeness = "probable"
         return likeness
 
-    async def _animals_beside(self, own: Sequence[Entry]) -> list[Match]:
-        """Return the animals of a similar name whose owners are similar."""
-        forms, records = identities_in(own), {one.record for one in own}
-        wanted = [Wanted(Names.written(one.last_name, one.first_name), one.born_on, "", one.zip) for one in forms]
-        near = await self._candidates.near(forms, animals=True)
-        scored = [(False, max(animal_points(each, form) for each in wanted), form) for form in near]
-        await self._candidates.read(one.patient_key for _, score, one in best_first(scored) if score >= POINTS_MIN)
-        found = []
-        for one in self._candidates.known.values():
-            if one.is_animal and one.entries[0].record not in records:
-                score, form = max(
-                    (animal_points(each, form), form) for form in identities_in(one.entries) for each in wanted
-                )
-                if score >= POINTS_MIN and any(_may_be_one_animal(one.entries[0], other) for other in own):
-                    found.append(match_of(one, form, score, is_exact=False))
-        return sorted(found, key=lambda match: -match.points)
+    async def _find_similar_animals(self, own_entries: Sequence[Entry]) -> list[Match]:
+        """Return the animals that have a similar name and a similar owner."""
+        own_identities = identities_in(own_entries)
+        own_fill_keys = {entry.record for entry in own_entries}
+        queries = [
+            Wanted(Names.written(identity.last_name, identity.first_name), identity.born_on, zip=identity.zip)
+            for identity in own_identities
+        ]
+        scored = []
+        for identity in await self._candidates.near(own_identities, animals=True):
+            best_score = max(animal_points(query, identity) for query in queries)
+            scored.append((False, best_score, identity))  # False means that it is not an exact match.
+        await self._candidates.read(
+            identity.patient_key for _, score, identity in best_first(scored) if score >= POINTS_MIN
+        )
 
-    async def _read_other_birth_dates(self, own: Sequence[Entry]) -> None:
-        """Read the records of those who have the names, and another birth date."""
-        unread: set[Identity] = set()
-        for form in identities_in(own):
-            unread.update(
-                one
-                for one in await self._candidates.unread_alike(form.last_name, form.first_name)
-                if has_same_name(one, form)
+        matches = []
+        for patient in self._candidates.known.values():
+            oldest_entry = patient.entries[0]
+            if not patient.is_animal or oldest_entry.record in own_fill_keys:
+                continue
+            identities = identities_in(patient.entries)
+            score, best_identity = max(
+                (animal_points(query, identity), identity) for identity in identities for query in queries
             )
-        self._candidates.unread.note({one.patient_key: one.born_on for one in unread})
-        await self._candidates.read(await keys_to_compare(self._candidates.tx, own, unread))
+            if score >= POINTS_MIN and any(_may_be_same_animal(oldest_entry, entry) for entry in own_entries):
+                matches.append(match_of(patient, best_identity, score, is_exact=False))
+        return sorted(matches, key=lambda match: -match.points)
 
-    async def _read_related(self, own: Sequence[Entry], forms: Collection[Form]) -> None:
-        """Read the records of those who have a clue in common, or whose entry in the index may lead to a hint."""
-        plain = {form._replace(numbers=(), street="", phone="") for form in forms}  # the index has none to compare
-        near = {one: form_of_identity(one) for one in await self._candidates.near(identities_in(own), animals=False)}
-        await read_counts(self._candidates.tx, plain if near else (), self._candidates.counts)
-        verdicts = (
-            (one, compare(form, other, self._candidates.counts)) for one, other in near.items() for form in plain
-        )
-        scored = [(False, verdict.stranger, one) for one, verdict in verdicts if may_reach(verdict, "weak")]
-        own_clues = {clue for one in differing(own) for clue in clues_of(one)}
-        holders = (
-            [one.holder for one in await blocking_keys.holders(self._candidates.tx, own_clues)] if own_clues else []
-        )
-        new = differing(entries_in(self._candidates.unread.rows)) if own_clues else ()
-        holders += [one.key for one in new if own_clues & clues_of(one)]
-        await self._candidates.read([*holders, *(one.patient_key for *_, one in best_first(scored))])
+    async def _load_people_with_other_birth_dates(self, own_entries: Sequence[Entry]) -> None:
+        """Load the records of people who have the same names but another birth date."""
+        candidates = self._candidates
+        unindexed: set[Identity] = set()
+        for own_identity in identities_in(own_entries):
+            similar_sounding = await candidates.unread_alike(own_identity.last_name, own_identity.first_name)
+            unindexed.update(identity for identity in similar_sounding if has_same_name(identity, own_identity))
+        candidates.unread.note({identity.patient_key: identity.born_on for identity in unindexed})
+        await candidates.read(await keys_to_compare(candidates.tx, own_entries, unindexed))
+
+    async def _load_similar_people(self, own_entries: Sequence[Entry], own_variants: Collection[Form]) -> None:
+        """Load the records of people who share a blocking key, or whose index entry could be at least a weak match."""
+        candidates = self._candidates
+        # The index has no identity numbers, streets or phones to compare with.
+        reduced_variants = {variant._replace(numbers=(), street="", phone="") for variant in own_variants}
+        identities = await candidates.near(identities_in(own_entries), animals=False)
+        await read_counts(candidates.tx, reduced_variants if identities else (), candidates.counts)
+        scored = []
+        for identity in identities:
+            other_variant = form_of_identity(identity)
+            for variant in reduced_variants:
+                verdict = compare(variant, other_variant, candidates.counts)
+                if may_reach(verdict, "weak"):
+                    scored.append((False, verdict.stranger, identity))  # False means that it is not an exact match.
+        linked_keys = await self._find_linked_patient_keys(own_entries)
+        similar_keys = [identity.patient_key for _, _, identity in best_first(scored)]
+        await candidates.read([*linked_keys, *similar_keys])
+
+    async def _find_linked_patient_keys(self, own_entries: Sequence[Entry]) -> list[str]:
+        """Return the patient keys that share a blocking key: the birth date together with a phone or identity number."""
+        own_hashes = {hashed for entry in differing(own_entries) for hashed in clues_of(entry)}
+        if not own_hashes:
+            return []
+        stored = await blocking_keys.holders(self._candidates.tx, own_hashes)
+        patient_keys = [blocking_key.holder for blocking_key in stored]
+        unindexed_entries = differing(entries_in(self._candidates.unread.rows))
+        return patient_keys + [entry.key for entry in unindexed_entries if own_hashes & clues_of(entry)]
 
 
-def _may_be_one_animal(one: Entry, other: Entry) -> bool:
-    """Tell whether two animals of similar owners have a similar name, or one has none."""
-    names = one.traits.animal or "", other.traits.animal or ""
-    return not all(names) or is_similar_name(*names)
+def _are_clearly_separated(verdict: Verdict, person: Known, other: Known) -> bool:
+    """Return whether an administrator's separation of two people under one key settles that they are different.
+
+    It does not if either one's records fit several people, or if they look like one person who moved to another ZIP code.
+    """
+    has_moved = verdict.has_second_fact and "ZIP code" in verdict.differs
+    return not (person.is_unclear or other.is_unclear or has_moved)
+
+
+def _may_be_same_animal(entry: Entry, other: Entry) -> bool:
+    """Return whether two animals have similar names, or one of them has no name."""
+    name = entry.traits.animal
+    other_name = other.traits.animal
+    return not name or not other_name or is_similar_name(name, other_name)

@@ -1,11 +1,11 @@
-"""Make the keys of patients with the secret of the store (rule 113).
+"""Make patient keys, using the database's secret (rule 113).
 
-The key of a patient is made of both names, the birth date, and the sex or ZIP code. Case, accents, punctuation, spaces, suffixes
+A patient key is a hash of both names, the birth date, and the sex or ZIP code. Case, accents, punctuation, spaces, suffixes
 such as Jr. and initials do not change it. Neither does the order of first and last name. Another spelling, a second first name or
 another birth date does. A missing name or sex is left empty in the key.
 
-Middle names, identity numbers and the names of animals are no part of the key, because many records lack them. So several
-patients may share a key. The id of each is then the key and a part of eight digits (``part_of``).
+Middle names, identity numbers and the names of animals are not part of the key, because many records lack them. So several
+patients may share a key. The ID of each is then the key followed by a suffix of eight digits, which is called its part.
 """
 
 from __future__ import annotations
@@ -19,8 +19,13 @@ from typing import Final, Literal, NamedTuple
 from handlers.patients.names import main_words, name_words, surname
 from messages.asap.fields import ANIMAL
 from messages.errors import Misconfigured
+from store.fill_rows import FillKey, FillPatient
 
 KEY_DIGITS: Final = 32
+_SUFFIX_DIGITS: Final = 8
+_ZIP_DIGITS: Final = 5
+PATIENT_COLUMNS: Final = slice(len(FillKey._fields), len(FillKey._fields) + len(FillPatient._fields))
+"""The patient's columns in the row of a fill. Code that runs for every record uses this to avoid building a ``FillPatient``."""
 
 
 class Person(NamedTuple):
@@ -46,29 +51,29 @@ def patient_key(person: Person) -> str:
     It is made of both names in alphabetical order, the birth date, and the sex. If the sex is unknown, the ZIP code replaces it.
     An animal has another key than its owner.
     """
-    return _key(person, name_words(surname(person.last_name)), name_words(person.first_name))
+    return _hash_person(person, name_words(surname(person.last_name)), name_words(person.first_name))
 
 
 def former_key(person: Person) -> str:
     """Return the key that release 0.1.0 made. It repaired no names, and took the L of L HEUREUX for an initial."""
-    return _key(person, main_words(person.last_name), main_words(person.first_name))
+    return _hash_person(person, main_words(person.last_name), main_words(person.first_name))
 
 
-def _key(person: Person, last: Iterable[str], first: Iterable[str]) -> str:
+def _hash_person(person: Person, last: Iterable[str], first: Iterable[str]) -> str:
     names = sorted(("".join(last), "".join(first)))
-    known_by = person.gender if person.gender in ("F", "M") else person.zip[:5]
+    sex_or_zip = person.gender if person.gender in ("F", "M") else person.zip[:_ZIP_DIGITS]
     species: Literal["animal", "human"] = "animal" if person.species == ANIMAL else "human"
-    return keyed_hash(species, *names, person.born_on, known_by)[:KEY_DIGITS]
+    return keyed_hash(species, *names, person.born_on, sex_or_zip)[:KEY_DIGITS]
 
 
 def part_of(key: str, zip_code: str, *facts: str) -> str:
     """Return eight digits that separate patients with the same key. They are made from the ZIP code and further facts."""
-    return keyed_hash(key, short_zip(zip_code), *facts)[:8]
+    return keyed_hash(key, short_zip(zip_code), *facts)[:_SUFFIX_DIGITS]
 
 
 def short_zip(zip_code: str) -> str:
     """Return the five characters of a ZIP code that count."""
-    return "".join(zip_code.split()).upper()[:5]
+    return "".join(zip_code.split()).upper()[:_ZIP_DIGITS]
 
 
 def key_and_part(patient_id: str) -> tuple[str, str]:
@@ -86,7 +91,7 @@ class _Site:
 def use_secret(secret: str) -> None:
     """Make all keys with the secret of the store (rule 113). Each process calls this when it opens the store.
 
-    Without a secret, anybody who knows a name could try all birth dates and recognise the key.
+    Without a secret, anybody who knows a name could try all birth dates and recognize the key.
     """
     _Site.hasher = hmac.new(bytes.fromhex(secret), digestmod="sha256") if secret else hashlib.sha256()
     patient_key.cache_clear()

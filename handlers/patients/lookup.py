@@ -1,8 +1,9 @@
-"""Find the patient that a message names, and the patient of each record, by the decisions of administrators.
+"""Find the patient that a message names, and the patient of each record, according to administrators' decisions.
 
-Administrators merge the keys of one person (``patient.merged``), and undo that (``patient.split``). They also separate people who
-share a key (``patient.told_apart``): by ZIP code, and within one by middle name and identity number. Someone who moved then has
-two ids. Merge them.
+A patient key is a hash of the names, birth date and sex. Administrators merge the keys of one person (``patient.merged``), and
+can undo that (``patient.split``). They also separate people who share a key (``patient.told_apart``): by ZIP code, and within
+one ZIP code by middle name and identity number. The ID of each is then the key followed by a suffix, which is called its part.
+Someone who has moved then has two IDs, which an administrator should merge.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from store.reviews.treatments import PatientRecord, RecordKey
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """Hold the patient that a message names: the key, the part (may be empty), and the current patient id."""
+    """The patient that a message names: the key, the ID's suffix (which may be empty), and the current patient ID."""
 
     key: str
     part: str
@@ -34,162 +35,207 @@ class Named:
 
 
 async def named(tx: Transaction, patient: NamedPatient) -> Named:
-    """Return the patient that a message names. Refuse an id that two people share."""
-    key, part = _key_and_part(patient)
-    is_apart, patient_id = await patients.resolve(tx, key, part)
-    if is_apart and not part:
+    """Return the patient that a message names. Refuse an ID that two people share."""
+    key, suffix = _derive_key_and_suffix(patient)
+    is_separated, patient_id = await patients.resolve(tx, key, suffix)
+    if is_separated and not suffix:
         raise Refuse(
-            "told_apart", "Two people share this id. Give the ZIP code too, or the id of one of them.",
+            "told_apart",
+            "Two people share this id. Give the ZIP code too, or the id of one of them.",
             field="patient",
-        )  # fmt: skip
-    return Named(key, part, patient_id)
+        )
+    return Named(key, suffix, patient_id)
 
 
 def key_of(patient: NamedPatient) -> str:
     """Return the key of the patient that a message names. Other people may have the same key."""
-    return _key_and_part(patient)[0]
+    key, _suffix = _derive_key_and_suffix(patient)
+    return key
 
 
-def _key_and_part(patient: NamedPatient) -> tuple[str, str]:
-    facts = patient.facts
-    if facts is None:
+def _derive_key_and_suffix(patient: NamedPatient) -> tuple[str, str]:
+    details = patient.facts  # A message gives either the patient's details or an ID.
+    if details is None:
         return key_and_part(patient.patient_id or "")
-    key = patient_key(person_in(facts))
-    return key, part_of(key, facts.zip)
+    key = patient_key(person_in(details))
+    return key, part_of(key, details.zip)
 
 
 def person_in(facts: IdentifyingFacts) -> Person:
-    """Return the patient that the facts of a message describe."""
+    """Return the patient that the details in a message describe."""
     born_on = facts.date_of_birth.isoformat()
     return Person(facts.last_name, facts.first_name, born_on, facts.gender, facts.zip, facts.species)
 
 
-# Records keep their keys when patients are merged or separated. The patient of a record is looked up when the patient is counted.
-# So the order of records and decisions does not matter, and every decision can be undone.
-
-
 @dataclass(frozen=True, slots=True)
 class PatientLookup:
-    """Find the patient of each record and review, for the patients that are counted now."""
+    """Finds the patient of each record and review, for one set of patients.
+
+    Records keep their keys when patients are merged or separated, and a record's patient is looked up when it is needed. So the
+    order of records and decisions does not matter, and every decision can be undone.
+    """
 
     patients: Collection[str]
+    """The current IDs of the patients that this lookup covers."""
     _by_id: Mapping[str, str]
-    """The patient that each id stands for. An id is a key, or a key and the part of one person."""
+    """The current patient ID for each ID from before any merge."""
     _sharers: Mapping[str, frozenset[str]]
-    """For each key whose people were separated: their patient ids."""
+    """The current patient IDs under each key whose people were separated."""
     _within_zip: Mapping[RecordKey, str] = field(default_factory=dict)
-    """The id of each record whose ZIP code has several of these people."""
+    """The patient ID of each record whose ZIP code has several of these people."""
     _stands_for: Mapping[str, Set[str]] = field(default_factory=dict)
-    """For each id that such a person can have been given: the present ids."""
+    """For each ID that a separated person may have been given earlier, the IDs that replace it."""
     unclear: Set[str] = frozenset()
-    """The ids of records that fit several people of one ZIP code."""
+    """The patient IDs whose records fit several people in one ZIP code."""
 
     @property
     def keys(self) -> set[str]:
         """Return the keys of the patients."""
-        return {one[:KEY_DIGITS] for one in self._by_id}
+        return {unmerged_id[:KEY_DIGITS] for unmerged_id in self._by_id}
 
     @classmethod
     def each_alone(cls, keys: Collection[str]) -> PatientLookup:
-        """Return the look-up for keys that were never merged or separated."""
+        """Return the lookup for keys that were never merged or separated."""
         return cls(keys, {key: key for key in keys}, {})
 
     def since(self, marked: Mapping[str, str]) -> Mapping[str, str]:
-        """Return the first day that was marked for a key of each patient; an empty text if no key was marked."""
-        keys = ((patient, key) for one, patient in self._by_id.items() for key in (one, one[:KEY_DIGITS]))
-        found = earliest_days((patient, marked[key]) for patient, key in keys if key in marked)
-        return {patient: found.get(patient, "") for patient in self.patients}
+        """Return each patient's earliest date in ``marked``, which has dates by ID or key, or "" for a patient without one."""
+        dates = (
+            (patient_id, marked[id_or_key])
+            for unmerged_id, patient_id in self._by_id.items()
+            for id_or_key in (unmerged_id, unmerged_id[:KEY_DIGITS])
+            if id_or_key in marked
+        )
+        earliest = earliest_days(dates)
+        return {patient_id: earliest.get(patient_id, "") for patient_id in self.patients}
 
     def by_key(self, days: Mapping[str, str]) -> Mapping[str, str]:
-        """Return the days of patients by key. If patients share a key, it is the first of their days."""
-        return earliest_days((one[:KEY_DIGITS], days[whose]) for one, whose in self._by_id.items() if whose in days)
+        """Convert dates by patient ID to dates by key. If patients share a key, it gets the earliest of their dates."""
+        return earliest_days(
+            (unmerged_id[:KEY_DIGITS], days[patient_id])
+            for unmerged_id, patient_id in self._by_id.items()
+            if patient_id in days
+        )
 
     def owner_of(self, record: PatientRecord) -> str | None:
-        """Return the patient of a record, or None if that patient is not counted now."""
+        """Return the current patient ID of a record, or None if this lookup does not cover that patient."""
         key = record.patient_key
-        return self._by_id.get(self._id_of(key, record.zip, record.key) if key in self._sharers else key)
+        unmerged_id = self._find_separated_id(key, record.zip, record.key) if key in self._sharers else key
+        return self._by_id.get(unmerged_id)
 
     def owner_of_entry(self, one: Entry) -> str | None:
-        """Return the patient of a record like ``owner_of``."""
+        """Return the current patient ID of a parsed record, or None if this lookup does not cover that patient."""
         return self._by_id.get(self.id_of_entry(one))
 
     def id_of_entry(self, one: Entry) -> str:
-        """Return the id that the patient of a record had before any merge."""
-        return self._id_of(one.key, one.zip, one.record) if one.key in self._sharers else one.key
+        """Return the ID that the patient of a parsed record had before any merge."""
+        return self._find_separated_id(one.key, one.zip, one.record) if one.key in self._sharers else one.key
 
-    def _id_of(self, key: str, zip_code: str, record: RecordKey) -> str:
-        return self._within_zip.get(record) or key + part_of(key, zip_code)
+    def _find_separated_id(self, key: str, zip_code: str, fill_key: RecordKey) -> str:
+        return self._within_zip.get(fill_key) or key + part_of(key, zip_code)
 
     def reviewed_patients(self, review: Review) -> Iterable[str]:
-        """Return the patients of a review. If it named only a shared key or a shared ZIP code, these are all people with it."""
+        """Return the patients of a review. If it named only a shared key or ZIP code, these are all the people who share it."""
+        reviewed_id = review.patient_key
         sharers = self._sharers.get(review.patient_key)
-        if sharers is not None and not review.part:
-            return sharers
-        one = review.patient_key + (review.part if sharers is not None else "")
-        return {self._by_id[each] for each in (one, *self._stands_for.get(one, ())) if each in self._by_id}
+        if sharers is not None:
+            if not review.part:
+                return sharers
+            reviewed_id += review.part
+        possible_ids = (reviewed_id, *self._stands_for.get(reviewed_id, ()))
+        return {self._by_id[unmerged_id] for unmerged_id in possible_ids if unmerged_id in self._by_id}
 
 
 async def concerned_by(tx: Transaction, changed: Iterable[str], unread: Sequence[Row] = ()) -> PatientLookup:
-    """Return the patients that a change of these keys concerns, also those without records.
+    """Return a lookup for the patients whom a change to these keys affects, including those without records.
 
-    ``unread`` has records that the projection has not read yet.
+    ``unread`` holds new records that are not indexed yet.
     """
-    ids, people = set(changed), _People()
-    told_apart = await patients.told_apart(tx, {one[:KEY_DIGITS] for one in ids})
-    for key in told_apart:
-        ids |= await patients.persons_with_data(tx, key)
-    ids |= {key + part_of(key, zip_code) for key, zip_code in await treatments.zips_of(tx, _apart(told_apart))}
-    ids |= await people.add(tx, _apart(told_apart), unread)
-    counted = sorted(await patients.with_current_patients(tx, ids))
-    by_id = {one: patient for patient, of in (await patients.keys_of(tx, counted)).items() for one in of}
-    apart = _apart(await patients.told_apart(tx, {one[:KEY_DIGITS] for one in by_id}))
-    await people.add(tx, set(apart) - told_apart.keys(), unread)
-    sharers: dict[str, set[str]] = {key: set() for key in apart}
-    for one, patient in by_id.items():
-        if one[:KEY_DIGITS] in sharers:
-            sharers[one[:KEY_DIGITS]].add(patient)
-    shared = {key: frozenset(found) for key, found in sharers.items()}
-    return PatientLookup(counted, by_id, shared, people.within_zip, people.stands_for, people.unclear)
+    # Add the ID of each person under a changed key that was separated, now or in the past.
+    affected_ids = set(changed)
+    separations = await patients.told_apart(tx, {patient_id[:KEY_DIGITS] for patient_id in affected_ids})
+    for key in separations:
+        affected_ids |= await patients.persons_with_data(tx, key)
+    changed_separated_keys = _list_separated_keys(separations)
+    for key, zip_code in await treatments.zips_of(tx, changed_separated_keys):
+        affected_ids.add(key + part_of(key, zip_code))
+    people = _SeparatedPeople()
+    affected_ids |= await people.load(tx, changed_separated_keys, unread)
+
+    # Follow the merges to the current patients, and from them to all their IDs.
+    current_ids = sorted(await patients.with_current_patients(tx, affected_ids))
+    merged_ids = await patients.keys_of(tx, current_ids)
+    current_by_id = {unmerged_id: patient_id for patient_id, ids in merged_ids.items() for unmerged_id in ids}
+
+    # The merges may have led to additional keys that were separated.
+    all_keys = {unmerged_id[:KEY_DIGITS] for unmerged_id in current_by_id}
+    separated_keys = _list_separated_keys(await patients.told_apart(tx, all_keys))
+    await people.load(tx, set(separated_keys) - separations.keys(), unread)
+    return PatientLookup(
+        patients=current_ids,
+        _by_id=current_by_id,
+        _sharers=_group_patients_by_key(separated_keys, current_by_id),
+        _within_zip=people.within_zip,
+        _stands_for=people.stands_for,
+        unclear=people.unclear,
+    )
+
+
+def _group_patients_by_key(keys: Iterable[str], current_by_id: Mapping[str, str]) -> dict[str, frozenset[str]]:
+    """Return the current patient IDs under each of these keys."""
+    patients_by_key: dict[str, set[str]] = {key: set() for key in keys}
+    for unmerged_id, patient_id in current_by_id.items():
+        key = unmerged_id[:KEY_DIGITS]
+        if key in patients_by_key:
+            patients_by_key[key].add(patient_id)
+    return {key: frozenset(patient_ids) for key, patient_ids in patients_by_key.items()}
 
 
 @dataclass(slots=True)
-class _People:
-    """The people of keys that were told apart. The fields are those of ``PatientLookup``."""
+class _SeparatedPeople:
+    """The people under keys that an administrator separated. ``PatientLookup`` describes the fields."""
 
     within_zip: dict[RecordKey, str] = field(default_factory=dict)
     stands_for: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     unclear: set[str] = field(default_factory=set)
 
-    async def add(self, tx: Transaction, keys: Collection[str], unread: Sequence[Row]) -> set[str]:
-        """Read the records of these keys, and return the ids of their people."""
-        by_zip: dict[str, list[Entry]] = defaultdict(list)
-        for one in entries_in((*await fills.all_of_keys(tx, keys), *unread)) if keys else ():
-            if one.key in keys:
-                by_zip[one.key + part_of(one.key, one.zip)].append(one)
-        ids = set()
-        for zip_id, entries in by_zip.items():
+    async def load(self, tx: Transaction, keys: Collection[str], unprojected: Sequence[Row]) -> set[str]:
+        """Load the records under these keys, and return the IDs of their people."""
+        if not keys:
+            return set()
+        rows = (*await fills.all_of_keys(tx, keys), *unprojected)
+        entries_by_zip_id: dict[str, list[Entry]] = defaultdict(list)
+        for entry in entries_in(rows):
+            if entry.key in keys:
+                entries_by_zip_id[entry.key + part_of(entry.key, entry.zip)].append(entry)
+        patient_ids = set()
+        for zip_id, entries in entries_by_zip_id.items():
             if await _has_namesakes(tx, zip_id, entries):
-                self._separate(entries)
-            for one in entries:
-                ids.add(present := self.within_zip.get(one.record, zip_id))
-                for given in one.ids:
-                    self.stands_for[given].add(present)
-        return ids
+                self._separate_namesakes(entries)
+            for entry in entries:
+                patient_id = self.within_zip.get(entry.record, zip_id)
+                patient_ids.add(patient_id)
+                for earlier_id in entry.ids:
+                    self.stands_for[earlier_id].add(patient_id)
+        return patient_ids
 
-    def _separate(self, entries: Sequence[Entry]) -> None:
+    def _separate_namesakes(self, entries: Sequence[Entry]) -> None:
         for group in namesakes(entries):
-            first = group.entries[0]
-            patient_id = first.traits.id_under(first.key, first.zip)
-            self.within_zip |= {one.record: patient_id for one in group.entries}
+            oldest = group.entries[0]
+            patient_id = oldest.traits.id_under(oldest.key, oldest.zip)
+            self.within_zip |= {entry.record: patient_id for entry in group.entries}
             if group.is_unclear:
                 self.unclear.add(patient_id)
 
 
 async def _has_namesakes(tx: Transaction, zip_id: str, entries: Sequence[Entry]) -> bool:
-    """Tell whether the people of one ZIP code get ids of their own. An id that an administrator has merged stays whole."""
-    are_people = all(one.traits.animal is None for one in entries)
-    return are_people and bool(evidence_of_namesakes(entries)) and not await patients.merged_or_told_apart(tx, [zip_id])
+    """Return whether the people in one ZIP code get their own IDs. An ID that an administrator has merged is not split."""
+    are_people = all(entry.traits.animal is None for entry in entries)
+    if not are_people or not evidence_of_namesakes(entries):
+        return False
+    return not await patients.merged_or_told_apart(tx, [zip_id])
 
 
-def _apart(told_apart: Mapping[str, bool]) -> list[str]:
-    return [key for key, is_apart in told_apart.items() if is_apart]
+def _list_separated_keys(separations: Mapping[str, bool]) -> list[str]:
+    """Return the keys that are still separated. The others have been joined again."""
+    return [key for key, is_separated in separations.items() if is_separated]

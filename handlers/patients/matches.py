@@ -1,9 +1,14 @@
-"""Describe a patient whom a search found."""
+"""Describe a patient whom a search found.
+
+An ``Identity`` is one spelling of a patient in the search index. Details that the index lacks come from the records as they were
+submitted, where fields have ASAP codes such as PAT09.
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import date
+from typing import Final
 
 from handlers.patients.model import Likeness, Verdict
 from handlers.patients.names import generation_of, repaired
@@ -12,33 +17,39 @@ from handlers.patients.persons import Known
 from messages.history_report import ListedPerson
 from store.patients.identities import Identity
 
+_MIDDLE_NAME: Final = "PAT09"
+_NAME_SUFFIX: Final = "PAT11"
+_CITY: Final = "PAT14"
+
 
 @dataclass(frozen=True, slots=True)
 class Match:
-    """A patient who may be meant, with the written form that fits best, and the town of the newest fill.
-
-    ``points`` are bits for a person. ``verdict`` says what agrees and what differs.
-    """
+    """A patient whom the user may mean."""
 
     patient_id: str
     identity: Identity
+    """The spelling that fits best."""
     points: float
+    """The score: the matching model's bits for a person, or points for an animal."""
     is_exact: bool
     town: str = ""
+    """The city in the newest fill."""
     middle_name: str = ""
     animal_name: str | None = None
     likeness: Likeness | None = None
+    """How sure it is that this is the same person as another patient in the result."""
     verdict: Verdict | None = None
+    """The comparison result, which says which fields agree and which differ."""
 
     def shown(self, no: int) -> ListedPerson:
-        """Return what the user sees of this patient."""
-        one = self.identity
+        """Return what the user sees of this patient. ``no`` is the patient's number in the list."""
+        identity = self.identity
         return ListedPerson(
             no=no,
-            last_name=one.last_name,
-            first_name=one.first_name,
-            date_of_birth=date.fromisoformat(one.born_on),
-            gender=one.gender,
+            last_name=identity.last_name,
+            first_name=identity.first_name,
+            date_of_birth=date.fromisoformat(identity.born_on),
+            gender=identity.gender,
             town=self.town,
             is_exact=self.is_exact,
             middle_name=self.middle_name,
@@ -50,17 +61,23 @@ class Match:
 
 
 def match_of(one: Known, form: Identity, score: float, *, is_exact: bool) -> Match:
-    """Return a patient as a match, under one of the written forms."""
+    """Return the patient ``one`` as a match, under the spelling ``form``."""
     newest = one.entries[-1]
-    middle = max(differing(reversed(one.entries)), key=lambda entry: len("".join(entry.traits.middle)))
-    if newest.traits.generation and not generation_of(form.last_name):  # it may be all that differs in a list
-        form = form._replace(last_name=f"{form.last_name} {newest.original('PAT11').upper()}".strip())
+    # A suffix such as Jr. may be the only difference between two people in a list, so add it to the name.
+    if newest.traits.generation and not generation_of(form.last_name):
+        suffix = newest.original(_NAME_SUFFIX).upper()
+        form = form._replace(last_name=f"{form.last_name} {suffix}".strip())
+    distinct_entries = differing(reversed(one.entries))
+    with_longest_middle = max(distinct_entries, key=lambda entry: len("".join(entry.traits.middle)))
+    middle_name = ""
+    if with_longest_middle.traits.middle:
+        middle_name = repaired(with_longest_middle.original(_MIDDLE_NAME)).upper()
     return Match(
-        one.patient_id,
-        form,
-        score,
-        is_exact,
-        repaired(newest.original("PAT14")),
-        repaired(middle.original("PAT09")).upper() if middle.traits.middle else "",
-        animal_in(newest.row["species"], newest.original),
+        patient_id=one.patient_id,
+        identity=form,
+        points=score,
+        is_exact=is_exact,
+        town=repaired(newest.original(_CITY)),
+        middle_name=middle_name,
+        animal_name=animal_in(newest.row["species"], newest.original),
     )

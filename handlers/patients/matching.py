@@ -1,4 +1,9 @@
-"""Tell which written forms are exactly what a user asked for, and rank those of animals by points (rules 82, 83)."""
+"""Decide which search index entries match a query exactly, and score animals by points (rules 82, 83).
+
+An ``Identity`` is one spelling of a patient in the search index. People are scored by a statistical model in another module. An
+animal's record may mix the owner's details with its own, so animals get simple points instead. For example, an equal last name
+(12), a different first name (-6) and an equal birth date (15) give 21 points, which is enough to be listed.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +18,35 @@ from handlers.patients.names import name_words, surname
 from store.patients.identities import Identity
 
 POINTS_MIN: Final = 17.5
-"""The least number of points of an animal that is listed."""
+"""An animal needs at least this many points to be listed."""
 LAST_NAME: Final = 12.0
+"""The points for an equal last name."""
 FIRST_NAME: Final = 9.0
-_BIRTH_DATE: Final = 15
+"""The points for an equal first name."""
 _DIFFERENT_NAME: Final = -6.0
 _INITIAL: Final = 2.0
-_VERY_SIMILAR, _SIMILAR = 0.92, 0.85
+_NICKNAME_PENALTY: Final = 1
+_DOUBLE_NAME_PENALTY: Final = 2
+_SWAPPED_NAMES_PENALTY: Final = 2
+_MISSPELLING_PENALTY: Final = 3
+
+_BIRTH_DATE: Final = 15
+"""The points for an equal birth date."""
+_SWAPPED_DAY_AND_MONTH: Final = 9
+_ONE_WRONG_DIGIT: Final = 7
+_ONE_WRONG_COMPONENT: Final = 3
+_DIFFERENT_BIRTH_DATE: Final = -8
+
+_EQUAL_ZIP: Final = 7
+_NEARBY_ZIP: Final = 2
+"""The points for two ZIP codes whose first three digits are equal."""
+_DIFFERENT_ZIP: Final = -1
+_EQUAL_SEX: Final = 1
+_DIFFERENT_SEX: Final = -5
+
+_VERY_SIMILAR: Final = 0.92
+_SIMILAR: Final = 0.85
+"""The lowest Jaro-Winkler similarity at which two names count as similar."""
 _KNOWN_SEXES: Final = frozenset({"F", "M"})
 
 
@@ -32,18 +59,18 @@ class Names:
 
     @classmethod
     def written(cls, last_name: str, first_name: str) -> Names:
-        """Return the names as someone wrote them."""
+        """Parse the names as someone typed them."""
         return cls(name_words(surname(last_name)), name_words(first_name))
 
     @cached_property
     def both(self) -> tuple[str, ...]:
-        """Both names in alphabetical order. So it does not matter if they are in each other's field."""
+        """Both names in alphabetical order, so that it does not matter if they were swapped."""
         return tuple(sorted(("".join(self.last), "".join(self.first))))
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """The person that a user looks for. Optional facts are empty. Dates are YYYY-MM-DD."""
+    """The query: the person whom a user is looking for. Omitted values are empty, and dates are YYYY-MM-DD."""
 
     names: Names
     born_on: str
@@ -52,7 +79,7 @@ class Wanted:
 
 
 def is_exact(wanted: Wanted, one: Identity) -> bool:
-    """Tell whether names and birth date are equal, and the sex is not another one (rule 82).
+    """Return whether an index entry has the query's names and birth date, and not the opposite sex (rule 82).
 
     The caller checks the ZIP code and the middle name, because a person may have several.
     """
@@ -64,24 +91,33 @@ def is_exact(wanted: Wanted, one: Identity) -> bool:
 
 
 def animal_points(wanted: Wanted, one: Identity) -> float:
-    """Return how well the written form of an animal fits. It may have the owner's names, so the model does not apply."""
-    names = sum(_points_of_names(wanted.names, one))
-    is_same_sex = wanted.gender == one.gender and wanted.gender in _KNOWN_SEXES
-    birth_date = birth_date_points(wanted.born_on, one.born_on)
-    return names + birth_date + _other_points(wanted.zip, wanted.gender, one) + is_same_sex
+    """Return how well an animal's index entry fits the query."""
+    points = sum(_points_of_names(wanted.names, one))
+    points += birth_date_points(wanted.born_on, one.born_on)
+    points += _other_points(wanted.zip, wanted.gender, one)
+    if wanted.gender == one.gender and wanted.gender in _KNOWN_SEXES:
+        points += _EQUAL_SEX
+    return points
 
 
-def _other_points(zip_code: str, gender: str, one: Identity) -> int:
-    """Return the points for the ZIP code, and for another sex."""
-    total = 0
-    if zip_code:
-        total = 7 if zip_code[:5] == one.zip[:5] else 2 if zip_code[:3] == one.zip[:3] else -1
-    return total - 5 if _is_other_sex(gender, one.gender) else total
+def _other_points(zip_code: str, gender: str, identity: Identity) -> int:
+    """Return the points for the query's ZIP code, less a penalty if its sex is the opposite one."""
+    if not zip_code:
+        points = 0
+    elif zip_code[:5] == identity.zip[:5]:
+        points = _EQUAL_ZIP
+    elif zip_code[:3] == identity.zip[:3]:
+        points = _NEARBY_ZIP
+    else:
+        points = _DIFFERENT_ZIP
+    if _is_other_sex(gender, identity.gender):
+        points += _DIFFERENT_SEX
+    return points
 
 
 def is_similar_name(one: str, other: str) -> bool:
-    """Tell whether two last names are equal, except for a typing error or half of a double name."""
-    return _name_points(name_words(one), name_words(other), LAST_NAME) > LAST_NAME / 2
+    """Return whether two last names are equal, except for a typing error or half of a double name."""
+    return _score_name(name_words(one), name_words(other), LAST_NAME) > LAST_NAME / 2
 
 
 def is_same_full_name(name: tuple[str, str], other: tuple[str, str]) -> bool:
@@ -89,55 +125,66 @@ def is_same_full_name(name: tuple[str, str], other: tuple[str, str]) -> bool:
 
     The last names must be similar. A first name may also be a nickname or an initial, or be missing. The fields may be swapped.
     """
-    names = Names.written(*name)
-    other_names = Names.written(*other)
+    last_name, first_name = name
+    other_last_name, other_first_name = other
+    names = Names.written(last_name, first_name)
+    other_names = Names.written(other_last_name, other_first_name)
     if names.both == other_names.both:
         return True
-    if not is_similar_name(name[0], other[0]):
+    if not is_similar_name(last_name, other_last_name):
         return False
-    if not name[1].strip() or not other[1].strip():
+    if not first_name.strip() or not other_first_name.strip():
         return True
-    return _name_points(names.first, other_names.first, FIRST_NAME) >= _INITIAL
+    return _score_name(names.first, other_names.first, FIRST_NAME) >= _INITIAL
 
 
 def birth_date_points(one: str, other: str) -> int:
-    """Return the points for two birth dates: equal, swapped, with a wrong digit, or with one wrong part."""
+    """Return the points for two birth dates in the form YYYY-MM-DD."""
     if one == other:
         return _BIRTH_DATE
-    if one[:4] == other[:4] and one[5:7] == other[8:] and one[8:] == other[5:7]:
-        return 9
-    if sum(a != b for a, b in zip(one, other, strict=False)) == 1:
-        return 7
-    equal = (one[:4] == other[:4]) + (one[5:7] == other[5:7]) + (one[8:] == other[8:])
-    return 3 if equal == 2 else -8
+    is_same_year = one[:4] == other[:4]
+    month = one[5:7]
+    day = one[8:]
+    other_month = other[5:7]
+    other_day = other[8:]
+    if is_same_year and month == other_day and day == other_month:
+        return _SWAPPED_DAY_AND_MONTH
+    wrong_digits = sum(1 for digit, other_digit in zip(one, other, strict=False) if digit != other_digit)
+    if wrong_digits == 1:
+        return _ONE_WRONG_DIGIT
+    equal_components = (is_same_year, month == other_month, day == other_day).count(True)
+    return _ONE_WRONG_COMPONENT if equal_components == 2 else _DIFFERENT_BIRTH_DATE
 
 
-def _points_of_names(wanted: Names, one: Identity) -> tuple[float, float]:
-    """Return the points for the last and the first name. They may be in each other's field, for 2 points less."""
-    found = Names.written(one.last_name, one.first_name)
-    straight = _name_points(wanted.last, found.last, LAST_NAME), _name_points(wanted.first, found.first, FIRST_NAME)
-    crosswise = (
-        _name_points(wanted.last, found.first, LAST_NAME),
-        _name_points(wanted.first, found.last, FIRST_NAME) - 2,
+def _points_of_names(query: Names, identity: Identity) -> tuple[float, float]:
+    """Return the points for the last name and for the first name. They may be swapped, for slightly fewer points."""
+    names = Names.written(identity.last_name, identity.first_name)
+    as_written = _score_name(query.last, names.last, LAST_NAME), _score_name(query.first, names.first, FIRST_NAME)
+    swapped = (
+        _score_name(query.last, names.first, LAST_NAME),
+        _score_name(query.first, names.last, FIRST_NAME) - _SWAPPED_NAMES_PENALTY,
     )
-    return max(straight, crosswise, key=sum)
+    return max(as_written, swapped, key=sum)
 
 
-def _name_points(wanted: tuple[str, ...], found: tuple[str, ...], equal: float) -> float:
+def _score_name(words: tuple[str, ...], other_words: tuple[str, ...], full_points: float) -> float:
     """Return the points for a name: equal, half of a double name, a nickname, similar, an initial, or different."""
-    whole, other = "".join(wanted), "".join(found)
-    if whole == other:
-        return equal
-    if any(word in found and len(word) > 1 for word in wanted):
-        return equal - 2
-    if are_nicknames(wanted[0], found[0]):
-        return equal - 1
-    similarity = jaro_winkler_similarity(whole, other)
+    name = "".join(words)
+    other = "".join(other_words)
+    if name == other:
+        return full_points
+    if any(word in other_words and len(word) > 1 for word in words):
+        return full_points - _DOUBLE_NAME_PENALTY
+    if are_nicknames(words[0], other_words[0]):
+        return full_points - _NICKNAME_PENALTY
+    similarity = jaro_winkler_similarity(name, other)
+    if similarity >= _VERY_SIMILAR:
+        return full_points - _MISSPELLING_PENALTY
     if similarity >= _SIMILAR:
-        return equal - 3 if similarity >= _VERY_SIMILAR else equal / 2
-    is_initial = 1 in (len(whole), len(other)) and whole[:1] == other[:1]
+        return full_points / 2
+    is_initial = 1 in (len(name), len(other)) and name[:1] == other[:1]
     return _INITIAL if is_initial else _DIFFERENT_NAME
 
 
-def _is_other_sex(one: str, other: str) -> bool:
-    return one != other and {one, other} <= _KNOWN_SEXES
+def _is_other_sex(sex: str, other: str) -> bool:
+    return sex != other and {sex, other} <= _KNOWN_SEXES

@@ -1,7 +1,30 @@
-"""Decide whether two written forms are the same patient, by the Fellegi-Sunter method (rules 29, 82, 85, 117).
+"""Decide whether two records describe the same patient, by the Fellegi-Sunter method (rules 29, 82, 85, 117).
 
-Each fact adds or takes bits. Relatives share name, street and phone, so there are two sums: one against a stranger, and one
-against a relative. The lower one counts. ``docs/matching.md`` has the table of weights.
+A name variant (``Form``) is one way in which a patient's name, birth date and other details were written. A patient key is a
+hash of the names, birth date and sex, which several people may share. Two variants are compared in three steps:
+
+1. Each field gets a comparison level, such as "equal", "slip" (one typing error) or "other" (different).
+2. Each level adds or subtracts a weight in bits, where one bit doubles the odds of a match. Rare names and addresses add more
+   than common ones. Relatives share a last name, street and phone, so there are two scores: how much likelier one person is
+   than two strangers, and how much likelier than two relatives. The lower score counts.
+3. The result is "same" from 10 bits, unless a veto applies (``Verdict.has_veto``), and "probable" from 5 bits. Below that it is
+   "weak" or "none", except that a shared patient key gives at least "weak", and "probable" if nothing contradicts it.
+
+For example, in an empty database, two records of Maria Garcia have the same birth date, sex, street and ZIP code::
+
+                      against a stranger    against a relative
+    prior                   -20                    -2
+    last name                12.3                   0
+    first name                9.0                   7
+    birth date               15                     6
+    sex                       0                     1
+    street and ZIP           17                     0
+    score                    33.3                  12     The lower score is 12, and there is no veto: "same".
+
+Her twin Lucia has a different first name, which weighs -6 in both columns. That gives 18.3 and -1, so the result is "weak".
+
+The model never merges patients. Records under different keys remain two patients until an administrator merges them, and an
+administrator's decision overrides the model. ``docs/matching.md`` has the full table of weights.
 """
 
 from __future__ import annotations
@@ -21,405 +44,571 @@ _LIKENESSES: Final = ("none", "weak", "probable", "same")
 SAME_BITS: Final = 10
 PROBABLE_BITS: Final = 5
 LISTED_BITS: Final = -4
-"""A search lists a person from so many bits against a stranger."""
+"""A search lists a person whose score against a stranger is at least this."""
 _WEAK_RELATIVE_BITS: Final = -2
+"""A weak match needs at least this score against a relative."""
 _SECOND_FACT_BITS: Final = 8
+"""An address or phone number with at least this weight confirms a match of names and birth date."""
+
+_STRANGER_PRIOR_BITS: Final = -20
+_PRIOR_PATIENTS: Final = 2**20
+"""The prior against a stranger is one in this many, or one in all patients if the database has more."""
+_RELATIVE_PRIOR_BITS: Final = -2
+_SWAPPED_NAMES_BITS: Final = -2.0
+
+_ASSUMED_PATIENTS: Final = 20_000
+"""Names are counted as if the database had this many additional patients, so that a new database gives usable weights."""
+_LAST_NAME_RARITY: Final = (4, 16)
+"""How many of the assumed patients have any one last name, and the highest weight that a last name can have."""
+_FIRST_NAME_RARITY: Final = (40, 12)
+_UNIQUE_HOME_BITS: Final = 19
+_FAMILY_SIZE: Final = 4
+
+_NEXT_DOOR_BITS: Final = 10
+_STREET_ONLY_BITS: Final = 8
+_ZIP_ONLY_BITS: Final = 5
+_OTHER_ZIP_BITS: Final = -2
+_OTHER_PHONE_BITS: Final = -1
+
+# The most that a street and a middle name can add to the scores of a search index entry, which has neither.
+_STRANGER_GAIN_IN_SAME_ZIP: Final = 17
+_STRANGER_GAIN_ELSEWHERE: Final = 10
+_RELATIVE_GAIN: Final = 9
+
+_UNRELATED_SIMILARITY: Final = 0.7
+"""Two typing errors never bring the Jaro-Winkler similarity of two names below this."""
+_SIMILAR_SIMILARITY: Final = 0.88
+_ONE_TYPO_LETTERS_MIN: Final = 4
+"""In a shorter name, one different letter makes another name."""
+_TWO_TYPOS_LETTERS_MIN: Final = 5
 _GENERATION_YEARS: Final = 15
-_NO_NAMES: Final = frozenset({"", "fnu", "lnu", "nfn", "unk", "unknown"})
+_PLACEHOLDER_NAMES: Final = frozenset({"", "fnu", "lnu", "nfn", "unk", "unknown"})
 _SEXES: Final = frozenset({"F", "M"})
 
-_FACTS: Final[Mapping[str, Mapping[str, tuple[int, int]]]] = {
+_WEIGHTS: Final[Mapping[str, Mapping[str, tuple[int, int]]]] = {
     "last name": {
-        "equal": (0, 0), "word": (-3, 0), "slip": (-4, 0), "similar": (3, 0), "initial": (0, -1), "other": (-5, -3), "": (0, 0),
+        "equal": (0, 0),
+        "word": (-3, 0),  # One word of a double name is shared.
+        "slip": (-4, 0),
+        "similar": (3, 0),
+        "initial": (0, -1),
+        "other": (-5, -3),
+        "": (0, 0),
     },
     "first name": {
-        "equal": (0, 7), "word": (-3, 3), "nickname": (-3, 4), "slip": (-3, 3), "similar": (2, 1), "initial": (1, 0),
-        "middle": (2, 0), "other": (-6, -6), "": (0, 0),
+        "equal": (0, 7),
+        "word": (-3, 3),
+        "nickname": (-3, 4),
+        "slip": (-3, 3),
+        "similar": (2, 1),
+        "initial": (1, 0),
+        "middle": (2, 0),  # It is the other record's middle name.
+        "other": (-6, -6),
+        "": (0, 0),
     },
     "birth date": {
-        "equal": (15, 6), "birthday": (1, -1), "generation": (-7, -7), "slip": (5, 3), "part": (1, 0), "other": (-6, -1),
+        "equal": (15, 6),
+        "birthday": (1, -1),  # The month and day are equal, but the years are a generation apart.
+        "generation": (-7, -7),
+        "slip": (5, 3),
+        "part": (1, 0),  # Two of year, month and day are equal.
+        "other": (-6, -1),
     },
     "sex": {"equal": (0, 1), "other": (-5, -4), "": (0, 0)},
-    "middle name": {"equal": (5, 2), "fitting": (3, 2), "slip": (2, 0), "other": (-4, -3), "": (0, 0)},
-    "suffix": {"other": (-6, -8), "one": (0, -3), "": (0, 0)},
-    "identity number": {"equal": (18, 7), "child": (18, 3), "slip": (10, 1), "other": (-5, -4), "": (0, 0)},
-}  # fmt: skip
-"""The bits of each level, against a stranger and against a relative. The empty level is a missing value."""
-_CLOSE: Final = frozenset({"equal", "word", "nickname", "slip"})
-"""The levels of a name to which its rarity is added."""
-_AGREEING: Final = frozenset({"equal", "fitting", "child"})
+    "middle name": {
+        "equal": (5, 2),
+        "fitting": (3, 2),  # An initial fits, or one of two middle names is missing.
+        "slip": (2, 0),
+        "other": (-4, -3),
+        "": (0, 0),
+    },
+    "suffix": {
+        "other": (-6, -8),
+        "one": (0, -3),  # Only one record has a suffix such as Jr., and the birth dates differ.
+        "": (0, 0),
+    },
+    "identity number": {
+        "equal": (18, 7),
+        "child": (18, 3),  # It is equal, but a child's record may carry a parent's number.
+        "slip": (10, 1),
+        "other": (-5, -4),
+        "": (0, 0),
+    },
+}
+"""The weight of each field's levels, against a stranger and against a relative. The empty level means no evidence."""
+_CLOSE_LEVELS: Final = frozenset({"equal", "word", "nickname", "slip"})
+"""At these levels, the rarity of the name is added to the score against a stranger."""
+_AGREEING_LEVELS: Final = frozenset({"equal", "fitting", "child"})
 
 
 class Form(NamedTuple):
-    """One way in which a person was written, prepared for comparing. What is not known is empty.
-
-    A number has its type, issuer and text. A street is like ``12 ELM``. ``is_child`` is about the day of the fill.
-    """
+    """A name variant: one way in which a person was written, normalized for comparison. Unknown values are empty."""
 
     middle: tuple[str, ...] = ()
+    """The words of the middle name, in lowercase. ``last`` and ``first`` have the same format."""
     numbers: tuple[tuple[str, str, str], ...] = ()
+    """The identity numbers, such as a driver's license. Each has a type, an issuer and the number itself."""
     generation: int = 0
+    """The name's suffix: 1 for Sr., 2 for Jr., 3 for III, and 0 for none."""
     last: tuple[str, ...] = ()
     first: tuple[str, ...] = ()
     born_on: str = ""
+    """The birth date as YYYY-MM-DD."""
     sex: str = ""
     zip: str = ""
     street: str = ""
+    """The house number and the first word of the street, such as ``12 ELM``."""
     phone: str = ""
     is_child: bool = False
+    """Whether the patient was a minor on the day of the fill."""
     key: str = ""
+    """The patient key."""
 
     @property
     def values(self) -> list[tuple[str, str]]:
-        """Return the values whose rarity counts."""
-        found = [("last", "".join(self.last)), ("first", "".join(self.first))]
+        """Return the values that are weighted by their rarity, each with the name of its field."""
+        values = [("last", "".join(self.last)), ("first", "".join(self.first))]
         if self.street:
-            found.append(("street", f"{self.street} {self.zip}"))
+            values.append(("street", f"{self.street} {self.zip}"))
         if self.phone:
-            found.append(("phone", self.phone))
-        return found
+            values.append(("phone", self.phone))
+        return values
 
 
 @dataclass(slots=True)
 class Counts:
-    """How many patient keys there are, and how many have each of some ``Form.values``."""
+    """The frequencies of names, streets and phone numbers, as far as they have been loaded."""
 
     patients: int = 0
+    """The number of patient keys in the database."""
     keys_with: dict[tuple[str, str], int] = field(default_factory=dict)
+    """The number of patient keys that have a value, by field name and value."""
 
     def bits_of_name(self, kind: str, name: str, other: str) -> float:
-        """Return the rarity of the commoner of two spellings. The constants stand in for the counts of a young store."""
-        keys = max(self.keys_with.get((kind, name), 0), self.keys_with.get((kind, other), 0))
-        assumed_keys, bits_max = (4, 16) if kind == "last" else (40, 12)
-        return min(log2((self.patients + 20_000) / (keys + assumed_keys)), bits_max)
+        """Return the rarity of the more common of two spellings. ``kind`` is "last" or "first"."""
+        key_count = max(self.keys_with.get((kind, name), 0), self.keys_with.get((kind, other), 0))
+        assumed_keys, bits_max = _LAST_NAME_RARITY if kind == "last" else _FIRST_NAME_RARITY
+        return min(log2((self.patients + _ASSUMED_PATIENTS) / (key_count + assumed_keys)), bits_max)
 
     def bits_of_home(self, kind: str, value: str) -> float:
-        """Return the rarity of a street or phone: 17 bits for a family, 12 for a nursing home."""
-        return 19 - log2(max(self.keys_with.get((kind, value), 0), 4))
+        """Return the rarity of a "street" or "phone": 17 bits for a family, 12 for a nursing home."""
+        key_count = self.keys_with.get((kind, value), 0)
+        return _UNIQUE_HOME_BITS - log2(max(key_count, _FAMILY_SIZE))
 
 
 class Verdict(NamedTuple):
-    """The result of comparing two forms: both sums in bits, and the level of each fact in the order of the weights."""
+    """The result of comparing two name variants."""
 
     stranger: float
+    """The score in bits for one person rather than two strangers."""
     relative: float
+    """The score in bits for one person rather than two relatives."""
     levels: tuple[str, str, str, str, str, str, str]
+    """The levels of last name, first name, birth date, sex, middle name, suffix and identity number."""
     home_bits: float
+    """How much of ``stranger`` comes from the street, ZIP code and phone number."""
     forms: tuple[Form, Form]
+    """The two variants, in the order in which they were passed."""
 
     @property
     def bits(self) -> float:
-        """Return the sum that counts."""
+        """Return the lower score, which is the one that counts."""
         return min(self.stranger, self.relative)
 
     @property
     def has_second_fact(self) -> bool:
-        """Return whether an identity number or the home confirms names and birth date."""
-        return self.levels[6] in ("equal", "child") or self.home_bits >= _SECOND_FACT_BITS
+        """Return whether an identity number, the address or the phone confirms the names and birth date."""
+        _last, _first, _birth, _sex, _middle, _suffix, number = self.levels
+        return number in ("equal", "child") or self.home_bits >= _SECOND_FACT_BITS
 
     @property
     def is_contradicted(self) -> bool:
-        """Return whether the middle names, the suffixes or the identity numbers are wholly different."""
-        return "other" in self.levels[4:]
+        """Return whether the middle names, the suffixes or the identity numbers are completely different."""
+        _last, _first, _birth, _sex, middle, suffix, number = self.levels
+        return "other" in (middle, suffix, number)
 
     @property
     def has_veto(self) -> bool:
-        """Return whether some fact forbids ``same``, however many bits there are."""
+        """Return whether a field rules out the result "same", however high the scores are."""
         last, first, birth, sex, middle, suffix, number = self.levels
-        return (
-            first != "equal"
-            or birth not in ("equal", "slip")
-            or "other" in (sex, number)
-            or bool(suffix)
-            or ((middle == "other" or last in ("other", "initial")) and number != "equal")
-            or ((last != "equal" or birth != "equal") and not self.has_second_fact)
-        )
+        if first != "equal" or birth not in ("equal", "slip"):
+            return True
+        if "other" in (sex, number) or suffix:
+            return True
+        # Only an adult's identity number outweighs a different middle or last name.
+        has_other_name = middle == "other" or last in ("other", "initial")
+        if has_other_name and number != "equal":
+            return True
+        needs_confirmation = last != "equal" or birth != "equal"
+        return needs_confirmation and not self.has_second_fact
 
     @property
-    def _is_one_key(self) -> bool:
+    def _has_same_key(self) -> bool:
         form, other = self.forms
         return form.key == other.key != ""
 
     @property
     def likeness(self) -> Likeness:
-        """Return the result."""
+        """Return how sure it is that the two variants are one person."""
         if self.stranger >= PROBABLE_BITS and self.relative >= PROBABLE_BITS:
             return "same" if self.bits >= SAME_BITS and not self.has_veto else "probable"
-        if self._is_one_key:
+        if self._has_same_key:
             return "weak" if self.is_contradicted else "probable"
         return "weak" if self.stranger >= 0 and self.relative >= _WEAK_RELATIVE_BITS else "none"
 
     @property
     def is_probable(self) -> bool:
-        """Return whether the result is ``probable`` or ``same``."""
+        """Return whether the result is "probable" or "same"."""
         return self.likeness in ("probable", "same")
 
     @property
     def counts_together(self) -> bool:
-        """Return whether the records count together for e-mailed alerts. Unless they are ``same``, the alert has a doubt."""
-        is_plain = not self.has_veto or (self._is_one_key and not self.is_contradicted)
-        return self.is_probable and (self.has_second_fact or is_plain)
+        """Return whether emailed alerts add up the records. Unless they are "same", the alert says that it is uncertain."""
+        is_undisputed = not self.has_veto or (self._has_same_key and not self.is_contradicted)
+        return self.is_probable and (self.has_second_fact or is_undisputed)
 
     @property
     def rank(self) -> tuple[int, bool, float]:
-        """Return what orders verdicts from the worst to the best."""
+        """Return a sort key that orders results from the worst match to the best."""
         return _LIKENESSES.index(self.likeness), self.counts_together, self.bits
 
     @property
     def agrees(self) -> tuple[str, ...]:
-        """Return the names of the facts that agree."""
-        named = [fact for fact, level in zip(_FACTS, self.levels, strict=True) if level in _AGREEING]
-        return *named, *(fact for fact, (value, other) in self._home() if value == other)
+        """Return the names of the fields that agree."""
+        fields = [name for name, level in zip(_WEIGHTS, self.levels, strict=True) if level in _AGREEING_LEVELS]
+        home_fields = [name for name, (value, other) in self._pair_home_fields() if value == other]
+        return *fields, *home_fields
 
     @property
     def differs(self) -> tuple[str, ...]:
-        """Return the names of the facts that differ, if only by a slip."""
-        levels = dict(zip(_FACTS, self.levels, strict=True))
-        if _rival_numbers(*self.forms):  # although a number of another type may be equal
+        """Return the names of the fields that differ, even if only by a typing error."""
+        levels = dict(zip(_WEIGHTS, self.levels, strict=True))
+        if _find_conflicting_numbers(*self.forms):  # This applies even if a number of another type is equal.
             levels["identity number"] = "other"
-        named = [fact for fact, level in levels.items() if level and level not in _AGREEING]
-        return *named, *(fact for fact, (value, other) in self._home() if value != other)
+        fields = [name for name, level in levels.items() if level and level not in _AGREEING_LEVELS]
+        home_fields = [name for name, (value, other) in self._pair_home_fields() if value != other]
+        return *fields, *home_fields
 
     @property
     def resembles(self) -> tuple[str, ...]:
-        """Return which of the names and the birth date differ, but still speak for one person."""
-        levels = zip(_FACTS, self.levels[:3], strict=False)
-        return tuple(fact for fact, level in levels if level not in ("equal", "middle", "generation", "other", ""))
+        """Return which of the names and the birth date differ, but are close enough to suggest one person."""
+        last, first, birth, *_ = self.levels
+        levels = {"last name": last, "first name": first, "birth date": birth}
+        excluded = ("equal", "middle", "generation", "other", "")
+        return tuple(name for name, level in levels.items() if level not in excluded)
 
-    def _home(self) -> list[tuple[str, tuple[str, str]]]:
+    def _pair_home_fields(self) -> list[tuple[str, tuple[str, str]]]:
+        """Return the address and phone fields that both variants have, each with its two values."""
         form, other = self.forms
-        facts = {
+        fields = {
             "street": (form.street, other.street),
             "ZIP code": (form.zip, other.zip),
             "phone": (form.phone, other.phone),
         }
-        return [(fact, values) for fact, values in facts.items() if all(values)]
+        return [(name, values) for name, values in fields.items() if all(values)]
 
 
 def compare(form: Form, other: Form, counts: Counts) -> Verdict:
-    """Return how well two written forms fit. Their order does not matter."""
-    last, first, name_bits = _names(form, other, counts)
-    birth = _birth_level(form.born_on, other.born_on)
-    sex = "" if form.sex not in _SEXES or other.sex not in _SEXES else "equal" if form.sex == other.sex else "other"
-    middle = _middle_level(form.middle, other.middle) if form.middle and other.middle else ""
-    suffix = "" if form.generation == other.generation else _suffix_level(form, other)
-    number = _number_level(form, other) if form.numbers and other.numbers else ""
-    home_bits = _home_bits(form, other, counts)
-    weights = _weights(levels := (last, first, birth, sex, middle, suffix, number))
-    start = -log2(counts.patients) if counts.patients > 2**20 else -20
-    return Verdict(start + name_bits + home_bits + weights[0], weights[1] - 2, levels, home_bits, (form, other))
+    """Return how well two name variants match. Their order does not matter."""
+    # This runs for hundreds of candidates in each search, so missing values are handled here without a call.
+    last, first, name_bits = _compare_names(form, other, counts)
+    birth = _compare_birth_dates(form.born_on, other.born_on)
+    sex = ""
+    if form.sex in _SEXES and other.sex in _SEXES:
+        sex = "equal" if form.sex == other.sex else "other"
+    middle = _compare_middle_names(form.middle, other.middle) if form.middle and other.middle else ""
+    suffix = "" if form.generation == other.generation else _compare_unequal_suffixes(form, other)
+    number = _compare_numbers(form, other) if form.numbers and other.numbers else ""
+    levels = (last, first, birth, sex, middle, suffix, number)
+
+    home_bits = _score_home(form, other, counts)
+    stranger_weight, relative_weight = _sum_weights(levels)
+    prior = -log2(counts.patients) if counts.patients > _PRIOR_PATIENTS else _STRANGER_PRIOR_BITS
+    stranger = prior + name_bits + home_bits + stranger_weight
+    relative = _RELATIVE_PRIOR_BITS + relative_weight
+    return Verdict(stranger, relative, levels, home_bits, (form, other))
 
 
 @cache
-def _weights(levels: tuple[str, ...]) -> tuple[int, int]:
-    """Return the fixed bits of these levels, against a stranger and against a relative."""
-    weights = [by_level[level] for by_level, level in zip(_FACTS.values(), levels, strict=True)]
+def _sum_weights(levels: tuple[str, ...]) -> tuple[int, int]:
+    """Return the total fixed weight of these levels, against a stranger and against a relative."""
+    weights = [by_level[level] for by_level, level in zip(_WEIGHTS.values(), levels, strict=True)]
     return sum(stranger for stranger, _ in weights), sum(relative for _, relative in weights)
 
 
 def best_of(forms: Iterable[Form], others: Collection[Form], counts: Counts) -> Verdict:
-    """Return the verdict on two patients: the best of their forms. Under one key, a contradiction outweighs the other forms."""
+    """Compare two patients, and return the result of their best pair of name variants.
+
+    Under one patient key, a pair that contradicts each other outweighs all other pairs, unless that pair is "same".
+    """
     verdicts = [compare(form, other, counts) for form in forms for other in others]
-    contradicted = [
-        verdict
-        for verdict in verdicts
-        if verdict.forms[0].key == verdict.forms[1].key and verdict.is_contradicted and verdict.likeness != "same"
-    ]
+    contradicted = []
+    for verdict in verdicts:
+        form, other = verdict.forms
+        if form.key == other.key and verdict.is_contradicted and verdict.likeness != "same":
+            contradicted.append(verdict)
     return max(contradicted or verdicts, key=lambda verdict: (verdict.rank, verdict.forms))
 
 
 def may_reach(verdict: Verdict, likeness: Literal["weak", "probable"]) -> bool:
-    """Tell whether a verdict on an entry of the index can become so good with the records: by a street and a middle name.
+    """Return whether a search index entry could reach this likeness once its records add a street and a middle name.
 
-    Who has the birth date and a phone or number in common is found by a clue. Nothing finds that under another birth date, so
-    equal names are enough then.
+    Phone and identity numbers need no allowance, because blocking keys (hashes of such a number with the birth date) find the
+    people who share one. That does not work across different birth dates, so in that case equal names are enough.
     """
     last, first, birth, *_ = verdict.levels
     if last == first == "equal" and birth != "equal":
         return True
-    gain = 17 if verdict.home_bits > 0 else 10
+    stranger_gain = _STRANGER_GAIN_IN_SAME_ZIP if verdict.home_bits > 0 else _STRANGER_GAIN_ELSEWHERE
+    best_stranger = verdict.stranger + stranger_gain
+    best_relative = verdict.relative + _RELATIVE_GAIN
     if likeness == "weak":
-        return verdict.stranger + gain >= 0 and (birth == "equal" or verdict.relative + 9 >= _WEAK_RELATIVE_BITS)
-    return verdict.stranger + gain >= PROBABLE_BITS and verdict.relative + 9 >= PROBABLE_BITS
+        return best_stranger >= 0 and (birth == "equal" or best_relative >= _WEAK_RELATIVE_BITS)
+    return best_stranger >= PROBABLE_BITS and best_relative >= PROBABLE_BITS
 
 
 @dataclass(frozen=True, slots=True)
 class _Name:
-    """A name with what comparing it needs. ``full_names`` are those of which its first word is a short form.
-
-    ``letters`` has a bit for each letter. Two names that reach a level in ``_CLOSE`` have one of their ``marks`` in common:
-    a word, a full name, the first letter or the last two. A slip cannot change both ends.
-    """
+    """A first or last name, with precomputed values that make comparing it fast."""
 
     words: tuple[str, ...]
     text: str
+    """The words joined without spaces."""
     letters: int
+    """A bit mask of the letters that occur in the name."""
     full_names: frozenset[str]
-    marks: frozenset[str]
+    """The names for which the first word is a nickname, such as "robert" for "bob"."""
+    features: frozenset[str]
+    """The words, the full names, the first letter and the last two letters.
+
+    Two names at a close level always share a feature, because one typing error cannot change both ends.
+    """
 
 
 @lru_cache(maxsize=16_384)
-def _name(words: tuple[str, ...]) -> _Name:
+def _prepare_name(words: tuple[str, ...]) -> _Name:
     text = "".join(words)
-    full_names = frozenset(_nicknames().canonicals_of(words[0]) if words else ())
-    letters = sum({1 << (ord(letter) % 128) for letter in text})  # The letters of one alphabet keep different bits.
-    return _Name(words, text, letters, full_names, full_names.union(words, (text[:1], text[-2:])))
+    full_names = frozenset(_load_nicknames().canonicals_of(words[0]) if words else ())
+    letters = sum({1 << (ord(letter) % 128) for letter in text})  # The letters of one alphabet get different bits.
+    features = full_names.union(words, (text[:1], text[-2:]))
+    return _Name(words, text, letters, full_names, features)
 
 
-def _names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
-    """Return the levels of the last and the first name, and the bits of their rarity. They may be in each other's field."""
-    if form.last > other.last:  # Nobody knows whose names are exchanged, and the order must not decide it.
+def _compare_names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
+    """Return the level of the last names, the level of the first names, and the weight of their rarity.
+
+    One record may have its first and last name swapped. The names are therefore also compared crosswise if they are exactly
+    swapped, or if neither pair is close as written. This stays one function because it runs for every candidate.
+    """
+    if form.last > other.last:  # Either record may be the swapped one, and the argument order must not decide which.
         form, other = other, form
-    last, first, other_last, other_first = _name(form.last), _name(form.first), _name(other.last), _name(other.first)
-    last_level, first_level, bits = _name_level(last, other_last), _first_level(first, other_first), 0.0
-    may_cross = not (last.marks.isdisjoint(other_first.marks) and first.marks.isdisjoint(other_last.marks))
-    is_exchanged = may_cross and last.text == other_first.text != other_last.text == first.text
-    if is_exchanged or (may_cross and last_level not in _CLOSE and first_level not in _CLOSE):
-        if _first_level(last, other_first) == "nickname":  # Then these two are the first names.
-            last, first, other_last, other_first = other_last, other_first, last, first
-        crosswise = _name_level(last, other_first), _first_level(first, other_last)
-        if not _CLOSE.isdisjoint(crosswise):
-            (last_level, first_level), other_last, other_first, bits = crosswise, other_first, other_last, -2.0
-    if last_level in _CLOSE:
+    last = _prepare_name(form.last)
+    first = _prepare_name(form.first)
+    other_last = _prepare_name(other.last)
+    other_first = _prepare_name(other.first)
+    last_level = _compare_name(last, other_last)
+    first_level = _compare_first_name(first, other_first)
+    bits = 0.0
+
+    may_be_swapped = not (
+        last.features.isdisjoint(other_first.features) and first.features.isdisjoint(other_last.features)
+    )
+    if may_be_swapped:
+        is_exact_swap = last.text == other_first.text and first.text == other_last.text and last.text != first.text
+        is_neither_close = last_level not in _CLOSE_LEVELS and first_level not in _CLOSE_LEVELS
+        if is_exact_swap or is_neither_close:
+            if _compare_first_name(last, other_first) == "nickname":  # Then these two are the real first names.
+                last, other_last = other_last, last
+                first, other_first = other_first, first
+            crosswise_levels = _compare_name(last, other_first), _compare_first_name(first, other_last)
+            if not _CLOSE_LEVELS.isdisjoint(crosswise_levels):
+                last_level, first_level = crosswise_levels
+                other_last, other_first = other_first, other_last
+                bits = _SWAPPED_NAMES_BITS
+
+    if last_level in _CLOSE_LEVELS:
         bits += counts.bits_of_name("last", last.text, other_last.text)
-    if first_level in _CLOSE:
+    if first_level in _CLOSE_LEVELS:
         bits += counts.bits_of_name("first", first.text, other_first.text)
     elif first_level == "other" and (form.first[0] in other.middle or other.first[0] in form.middle):
         first_level = "middle"
     return last_level, first_level, bits
 
 
-def _name_level(name: _Name, other: _Name) -> str:
-    text, other_text = name.text, other.text
+def _compare_name(name: _Name, other: _Name) -> str:
+    """Return the level of two names, without considering nicknames."""
+    text = name.text
+    other_text = other.text
     if text == other_text:
         return "equal"
-    if text in _NO_NAMES or other_text in _NO_NAMES:
+    if text in _PLACEHOLDER_NAMES or other_text in _PLACEHOLDER_NAMES:
         return ""
-    if len(name.words) + len(other.words) > 2 and any(len(word) > 1 and word in other.words for word in name.words):
+    has_double_name = len(name.words) + len(other.words) > 2
+    if has_double_name and any(len(word) > 1 and word in other.words for word in name.words):
         return "word"
-    # Measuring is slow, and most strangers end here: two slips change at most four letters.
+    # String distances are slow, and this rules out most strangers: two typing errors change at most four letters.
     if text[0] != other_text[0] and (name.letters ^ other.letters).bit_count() > 4:
         return "other"
-    return _spelling_level(text, other_text)
+    return _compare_spelling(text, other_text)
 
 
-def _spelling_level(text: str, other: str) -> str:
+def _compare_spelling(text: str, other: str) -> str:
     if len(text) == 1 or len(other) == 1:
         return "initial" if text[0] == other[0] else "other"
     similarity = jaro_winkler_similarity(text, other)
-    if similarity < 0.7:  # two slips never lower it more
+    if similarity < _UNRELATED_SIMILARITY:
         return "other"
     shorter, longer = sorted((len(text), len(other)))
-    slips = damerau_levenshtein_distance(text, other)
-    if slips == 1 and longer >= 4:
+    typos = damerau_levenshtein_distance(text, other)
+    if typos == 1 and longer >= _ONE_TYPO_LETTERS_MIN:
         return "slip"
-    return "similar" if similarity >= 0.88 or (slips == 2 and shorter >= 5) else "other"
+    if similarity >= _SIMILAR_SIMILARITY or (typos == 2 and shorter >= _TWO_TYPOS_LETTERS_MIN):
+        return "similar"
+    return "other"
 
 
-def _first_level(name: _Name, other: _Name) -> str:
-    level = _name_level(name, other)
+def _compare_first_name(name: _Name, other: _Name) -> str:
+    level = _compare_name(name, other)
     if level in ("equal", "word", ""):
         return level
     if name.words[0] in other.full_names or other.words[0] in name.full_names:
         return "nickname"
-    return level if level == "slip" or name.full_names.isdisjoint(other.full_names) else "similar"
+    if level == "slip" or name.full_names.isdisjoint(other.full_names):
+        return level
+    return "similar"  # They are two nicknames for the same full name.
 
 
 @cache
-def _nicknames() -> NickNamer:
+def _load_nicknames() -> NickNamer:
     return NickNamer()
 
 
 def are_nicknames(name: str, other: str) -> bool:
-    """Tell whether two words are one name, or short forms of one."""
-    return not {name, *_name((name,)).full_names}.isdisjoint({other, *_name((other,)).full_names})
+    """Return whether two words are the same name, a name and its nickname, or two nicknames for one name."""
+    names = {name, *_prepare_name((name,)).full_names}
+    other_names = {other, *_prepare_name((other,)).full_names}
+    return not names.isdisjoint(other_names)
 
 
-def _is_slip(text: str, other: str) -> bool:
-    """Tell whether two different texts differ by one wrong, added or missing character, or by two swapped neighbors."""
-    if len(text) > 2 and text[0] != other[:1] and text[-1] != other[-1:]:  # A slip cannot change both ends.
+def _differ_by_typo(text: str, other: str) -> bool:
+    """Return whether two unequal strings differ by one wrong, added or missing character, or by two swapped neighbors."""
+    if len(text) > 2 and text[0] != other[:1] and text[-1] != other[-1:]:  # One typo cannot change both ends.
         return False
-    at = next((at for at, pair in enumerate(zip(text, other, strict=False)) if pair[0] != pair[1]), None)
-    if at is None:
+    pairs = enumerate(zip(text, other, strict=False))
+    first_difference = next((index for index, (char, other_char) in pairs if char != other_char), None)
+    if first_difference is None:
         return abs(len(text) - len(other)) == 1
-    rest, other_rest = text[at:], other[at:]
-    is_swapped = rest[:2] == other_rest[1::-1] and rest[2:] == other_rest[2:]
-    return is_swapped or rest[1:] in (other_rest[1:], other_rest) or rest == other_rest[1:]
+    rest = text[first_difference:]
+    other_rest = other[first_difference:]
+    if rest[:2] == other_rest[1::-1] and rest[2:] == other_rest[2:]:  # Two neighbors are swapped.
+        return True
+    if rest[1:] in (other_rest[1:], other_rest):  # A character is wrong or added.
+        return True
+    return rest == other_rest[1:]  # A character is missing.
 
 
-def _birth_level(day: str, other: str) -> str:
-    if day == other:
+def _compare_birth_dates(born_on: str, other: str) -> str:
+    if born_on == other:
         return "equal"
-    if abs(int(day[:4]) - int(other[:4])) >= _GENERATION_YEARS:
-        return "birthday" if day[5:] == other[5:] else "generation"
-    is_swapped = day[:4] == other[:4] and (day[5:7], day[8:]) == (other[8:], other[5:7])
-    if is_swapped or _is_slip(day.replace("-", ""), other.replace("-", "")):
+    year, month, day = born_on.split("-")
+    other_year, other_month, other_day = other.split("-")
+    has_same_birthday = month == other_month and day == other_day
+    if abs(int(year) - int(other_year)) >= _GENERATION_YEARS:
+        return "birthday" if has_same_birthday else "generation"
+    is_swapped = year == other_year and month == other_day and day == other_month
+    if is_swapped or _differ_by_typo(year + month + day, other_year + other_month + other_day):
         return "slip"
-    return "part" if (day[:4] == other[:4]) + (day[5:7] == other[5:7]) + (day[8:] == other[8:]) == 2 else "other"
+    if has_same_birthday or (year == other_year and (month == other_month or day == other_day)):
+        return "part"
+    return "other"
 
 
 def is_other_middle_name(one: Sequence[str], other: Sequence[str]) -> bool:
-    """Tell whether two middle names contradict each other. A missing name, an initial or one of two names does not."""
-    fewer, more = sorted((one, other), key=len)
+    """Return whether the words of two middle names contradict each other.
+
+    A missing name, a matching initial, or one of two middle names is not a contradiction.
+    """
     if "".join(one) == "".join(other):
         return False
-    return not all(any(word in (whole, whole[0]) or whole == word[0] for whole in more) for word in fewer)
+    shorter, longer = sorted((one, other), key=len)
+    for word in shorter:
+        has_counterpart = any(word in (candidate, candidate[0]) or candidate == word[0] for candidate in longer)
+        if not has_counterpart:
+            return True
+    return False
 
 
-def _middle_level(words: tuple[str, ...], others: tuple[str, ...]) -> str:
-    name, other = "".join(words), "".join(others)
+def _compare_middle_names(words: tuple[str, ...], other_words: tuple[str, ...]) -> str:
+    name = "".join(words)
+    other = "".join(other_words)
     if name == other:
         return "equal" if len(name) > 1 else "fitting"
     if len(name) == len(other) == 1:
         return "other"
-    if not is_other_middle_name(words, others):
+    if not is_other_middle_name(words, other_words):
         return "fitting"
-    return "slip" if max(len(name), len(other)) >= 4 and _is_slip(name, other) else "other"
+    is_long_enough = max(len(name), len(other)) >= _ONE_TYPO_LETTERS_MIN
+    return "slip" if is_long_enough and _differ_by_typo(name, other) else "other"
 
 
-def _suffix_level(form: Form, other: Form) -> str:
-    """Return the level of two suffixes that are not equal."""
+def _compare_unequal_suffixes(form: Form, other: Form) -> str:
     if form.generation and other.generation:
         return "other"
     return "" if form.born_on == other.born_on else "one"
 
 
-def _number_level(form: Form, other: Form) -> str:
+def _compare_numbers(form: Form, other: Form) -> str:
     for kind, issuer, text in form.numbers:
         for other_kind, other_issuer, other_text in other.numbers:
             # Many records lack the issuer. A child's record may have the number of a parent.
             if text == other_text and kind == other_kind and (issuer == other_issuer or not issuer or not other_issuer):
                 return "child" if form.is_child or other.is_child else "equal"
-    rivals = _rival_numbers(form, other)
-    return "" if not rivals else "slip" if any(starmap(_is_slip, rivals)) else "other"
+    conflicts = _find_conflicting_numbers(form, other)
+    if not conflicts:
+        return ""
+    return "slip" if any(starmap(_differ_by_typo, conflicts)) else "other"
 
 
-def _rival_numbers(form: Form, other: Form) -> list[tuple[str, str]]:
-    """Return the texts of different numbers that have one type and issuer."""
-    return [
-        (number[2], rival[2])
-        for number in form.numbers
-        for rival in other.numbers
-        if number[:2] == rival[:2] and number not in other.numbers and rival not in form.numbers
-    ]
+def _find_conflicting_numbers(form: Form, other: Form) -> list[tuple[str, str]]:
+    """Return the pairs of identity numbers that have the same type and issuer, and that each occur in only one variant."""
+    conflicts = []
+    for number in form.numbers:
+        if number in other.numbers:
+            continue
+        kind, issuer, text = number
+        for other_number in other.numbers:
+            other_kind, other_issuer, other_text = other_number
+            if kind == other_kind and issuer == other_issuer and other_number not in form.numbers:
+                conflicts.append((text, other_text))
+    return conflicts
 
 
-def _home_bits(form: Form, other: Form, counts: Counts) -> float:
-    """Return the bits of the best level that street, ZIP code and phone reach."""
-    is_same_zip, is_same_street = (
-        bool(form.zip) and form.zip == other.zip,
-        bool(form.street) and form.street == other.street,
-    )
-    shared = counts.bits_of_home("street", f"{form.street} {form.zip}") if is_same_zip and is_same_street else 0
+def _score_home(form: Form, other: Form, counts: Counts) -> float:
+    """Return the weight of the strongest agreement among street, ZIP code and phone number."""
+    is_same_zip = form.zip and form.zip == other.zip
+    is_same_street = form.street and form.street == other.street
+    address_bits = counts.bits_of_home("street", f"{form.street} {form.zip}") if is_same_zip and is_same_street else 0
     if form.phone and form.phone == other.phone:
-        return max(shared, counts.bits_of_home("phone", form.phone))
-    if shared:
-        return shared
+        return max(address_bits, counts.bits_of_home("phone", form.phone))
+    if address_bits:
+        return address_bits
     if is_same_zip and form.street and other.street and _is_next_door(form.street, other.street):
-        return 10
-    bits = 8 if is_same_street else 5 if is_same_zip else -2 if form.zip and other.zip else 0
-    return bits - bool(form.phone and other.phone)
+        return _NEXT_DOOR_BITS
+
+    bits = 0
+    if is_same_street:
+        bits = _STREET_ONLY_BITS
+    elif is_same_zip:
+        bits = _ZIP_ONLY_BITS
+    elif form.zip and other.zip:
+        bits = _OTHER_ZIP_BITS
+    if form.phone and other.phone:
+        bits += _OTHER_PHONE_BITS
+    return bits
 
 
 def _is_next_door(street: str, other: str) -> bool:
-    return street.partition(" ")[2] == other.partition(" ")[2] or _is_slip(street, other)
+    """Return whether two addresses differ only in the house number, or by one typing error."""
+    _, _, street_name = street.partition(" ")
+    _, _, other_street_name = other.partition(" ")
+    return street_name == other_street_name or _differ_by_typo(street, other)

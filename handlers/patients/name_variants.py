@@ -1,4 +1,4 @@
-"""Prepare what a record, the index or a user says about a person, so that the model can compare it."""
+"""Turn what a record, the search index or a user says about a person into a name variant (``Form``) for the matching model."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from handlers.patients.names import all_words, name_words, surname
 from store.patients.identities import Identity
 
 _PHONE_DIGITS: Final = 10
+_AREA_CODE_DIGITS: Final = 3
 _COMPASS: Final = frozenset(
     "n s e w ne nw se sw no so north south east west northeast northwest southeast southwest".split()
 )
@@ -18,33 +19,40 @@ _BEFORE_BOX: Final = frozenset({"p", "o", "po", "post", "office"})
 
 
 def form_of_names(last_name: str, first_name: str, born_on: str, sex: str, zip_code: str, key: str = "") -> Form:
-    """Return the form of a person of whom nothing else is known."""
+    """Return the name variant of a person of whom nothing else is known. ``key`` is the patient key."""
     return Form((), (), 0, name_words(surname(last_name)), name_words(first_name), born_on, sex, zip_code, key=key)
 
 
 @lru_cache(maxsize=2048)  # A search and its hints have the same candidates.
 def form_of_identity(identity: Identity) -> Form:
-    """Return the form of an entry in the index. It lacks what only the records have: middle name, numbers, street and phone."""
+    """Return the name variant of a search index entry. Only records have the middle name, numbers, street and phone."""
     born_on, _, last_name, first_name, sex, zip_code, key = identity
     return form_of_names(last_name, first_name, born_on, sex, zip_code, key)
 
 
 def phone_in(text: str) -> str:
-    """Return the digits of a phone number; none for a filler."""
+    """Return the digits of a phone number, or an empty string for a placeholder such as 555-000-0000."""
     phone = "".join(filter(str.isdigit, text))[-_PHONE_DIGITS:]
-    return phone if len(phone) == _PHONE_DIGITS and len(set(phone[3:])) > 1 else ""
+    return phone if len(phone) == _PHONE_DIGITS and len(set(phone[_AREA_CODE_DIGITS:])) > 1 else ""
 
 
 @lru_cache(maxsize=1024)
 def street_in(address: str) -> str:
-    """Return the house number and the first word that is no compass point, or a post box. The rest varies too much."""
+    """Return the house number and the first word that is not a compass point, or a PO box. The rest varies too much.
+
+    For example, "12 N. Elm Street" gives "12 ELM", and "P.O. Box 7" gives "BOX 7".
+    """
     words = address.lower().split()
     if not all(word.isascii() and word.isalnum() for word in words):
         words = [*all_words(address)]
-    if len(words) < 2 or not words[0][0].isdigit():
-        box = [word for word in words if word not in _BEFORE_BOX]
-        return f"BOX {box[1].upper()}" if len(box) > 1 and box[0] in ("box", "pob", "pobox") else ""
-    name = next((word for word in words[1:] if word not in _COMPASS), "")
-    if words[1] in _COMPASS and (not name or name in _KINDS_OF_STREET):  # 12 North Street
-        name = words[1][0]
-    return f"{words[0]} {name}".upper()
+    has_house_number = len(words) >= 2 and words[0][0].isdigit()
+    if not has_house_number:
+        box_words = [word for word in words if word not in _BEFORE_BOX]
+        is_box = len(box_words) > 1 and box_words[0] in ("box", "pob", "pobox")
+        return f"BOX {box_words[1].upper()}" if is_box else ""
+    house_number, *street_words = words
+    first_word = street_words[0]
+    name = next((word for word in street_words if word not in _COMPASS), "")
+    if first_word in _COMPASS and (not name or name in _KINDS_OF_STREET):  # "12 North Street" gives "12 N".
+        name = first_word[0]
+    return f"{house_number} {name}".upper()

@@ -1,6 +1,14 @@
-"""Separate the patients who share a key: namesakes, and the animals of one owner (rule 82).
+"""Separate the patients who share a patient key: namesakes, and the animals of one owner (rule 82).
 
-Only the text of a record as it was sent has the facts for this. They are read when somebody needs them, so storing costs nothing.
+A patient key is a hash of the names, birth date and sex. Namesakes are different people with the same key. Traits are the
+details that can separate them: middle name, suffix, identity numbers and an animal's name. A name variant (``Form``) holds
+everything that the matching model compares.
+
+Traits are only in the text of a record as it was submitted, where fields have ASAP codes such as PAT09. That text is parsed on
+demand, so storing a record costs nothing extra.
+
+For example, three records of John Smith share a key. One has the middle name Paul, one has Peter, and one has the initial P.
+If nothing else links them, Paul and Peter are two people. The third record fits both, so it joins neither and is "unclear".
 """
 
 from __future__ import annotations
@@ -13,7 +21,7 @@ from functools import cache, lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from handlers.patients.keys import Person, is_animal, part_of, patient_key, short_zip
+from handlers.patients.keys import PATIENT_COLUMNS, Person, is_animal, part_of, patient_key, short_zip
 from handlers.patients.model import Counts, Form, Verdict, compare
 from handlers.patients.name_variants import phone_in, street_in
 from handlers.patients.names import all_words, generation_of, name_words, repaired, surname
@@ -21,85 +29,106 @@ from handlers.patients.originals import Original, patient_text, read_original
 from messages.asap.fields import PLACEHOLDERS, species_of
 from messages.values.animal_names import is_animal_name
 from store.contract import Row
+from store.fill_rows import FillKey
 from store.reviews.treatments import RecordKey
 
-_NO_NAMES: Final = frozenset(
-    {*("".join(all_words(one)) for one in PLACEHOLDERS), "nmn", "nmi", "null", "nomiddlename", "xx"}
+_KEY_COLUMNS: Final = slice(len(FillKey._fields))
+"""The columns of a fill's key. This is needed for every record, and slicing is faster than building a ``FillKey``."""
+
+_MIDDLE_NAME: Final = "PAT09"
+_NAME_SUFFIX: Final = "PAT11"
+_ADDRESS: Final = "PAT12"
+_PHONE: Final = "PAT17"
+_ANIMAL_NAME: Final = "PAT23"
+
+_PLACEHOLDER_NAMES: Final = frozenset(
+    {*("".join(all_words(placeholder)) for placeholder in PLACEHOLDERS), "nmn", "nmi", "null", "nomiddlename", "xx"}
 )
-_OF_A_PHARMACY: Final = "03"
-_OF_ANY_KIND: Final = frozenset({"00", "09", "99"})
-"""PAT02: 03 is a number of the pharmacy's own system. Those of no type, of a vendor and "other" cannot be compared."""
-_NO_NUMBER: Final = re.compile(r"\D*|(.)\1*|1234567890?")
+_PHARMACY_NUMBER_TYPE: Final = "03"
+"""The type (PAT02) of an identity number that the pharmacy's own system assigned."""
+_INCOMPARABLE_NUMBER_TYPES: Final = frozenset({"00", "09", "99"})
+"""Identity numbers without a type, those of a vendor, and those of the type "other" cannot be compared."""
+_PLACEHOLDER_NUMBER: Final = re.compile(r"\D*|(.)\1*|1234567890?")
 _ADULT_YEARS: Final = 18
 _EVIDENCE: Final = {
     "middle name": "different middle names",
     "suffix": "different suffixes",
     "identity number": "different identity numbers",
 }
-"""The facts by which an administrator tells persons apart. Declined proposals have stored these words, so they cannot change."""
+"""The evidence for separating people, by field. Declined proposals have stored these words, so they cannot change."""
+
+_PairTest = Callable[[Form, Form], bool]
 
 
 class Number(NamedTuple):
-    """An identity number. The issuer is empty if the record does not name it."""
+    """An identity number, such as a driver's license. The issuer is empty if the record does not name it."""
 
     kind: str
+    """The two-digit ASAP code of the number's type."""
     issuer: str
     text: str
 
 
 class Traits(NamedTuple):
-    """What separates patients with one key. ``animal`` is None for a person, and empty for an animal without a name."""
+    """The details that can separate patients with the same key."""
 
     middle: tuple[str, ...] = ()
+    """The words of the middle name."""
     numbers: tuple[Number, ...] = ()
     animal: str | None = None
+    """The animal's name. It is None for a person, and empty for an animal without a name."""
     generation: int = 0
+    """The name's suffix: 1 for Sr., 2 for Jr., 3 for III, and 0 for none."""
 
     def id_under(self, key: str, zip_code: str = "") -> str:
-        """Return the id of the patient with these traits."""
-        numbers = [str(self.generation), *(text for number in self.numbers for text in number)]
-        return key + part_of(
-            key, zip_code, " ".join(self.middle), *numbers, "-" if self.animal is None else self.animal
-        )
+        """Return the ID of the patient with these traits: the key, followed by a short hash of the ZIP code and traits."""
+        number_fields = [text for number in self.numbers for text in number]
+        animal = "-" if self.animal is None else self.animal
+        return key + part_of(key, zip_code, " ".join(self.middle), str(self.generation), *number_fields, animal)
 
 
 class Entry(NamedTuple):
-    """A stored record, with what it says about its patient. Only the patient's fields of ``original`` are this record's."""
+    """A stored record, with what it says about its patient."""
 
     row: Row
     key: str
+    """The patient key."""
     zip: str
     traits: Traits
     original: Original
+    """Returns a submitted field by its ASAP code. Records with equal patient fields share it, so read only those from it."""
 
     @property
     def record(self) -> RecordKey:
-        """Return the columns that identify the record."""
-        return tuple(self.row[:6])
+        """Return the values that identify the fill, in the order of ``FillKey``."""
+        return tuple(self.row[_KEY_COLUMNS])
 
     @property
     def ids(self) -> tuple[str, ...]:
-        """Return all ids that the patient of this record can have been given: by ZIP code, by traits, by both, and by home."""
-        key, traits = self.key, self.traits
-        return key + part_of(key, self.zip), traits.id_under(key), traits.id_under(key, self.zip), self.id_by_home
+        """Return every ID that this record's patient may have been given: by ZIP code, by traits, by both, and by home."""
+        key = self.key
+        by_zip = key + part_of(key, self.zip)
+        return by_zip, self.traits.id_under(key), self.traits.id_under(key, self.zip), self.id_by_home
 
     @property
     def id_by_home(self) -> str:
-        """Return the id of a patient who has a namesake with the same traits."""
-        home = street_in(self.original("PAT12")), phone_in(self.original("PAT17"))
-        return self.key + part_of(self.key, self.zip, self.traits.id_under(self.key), *home)
+        """Return an ID that includes the street and phone, for a patient who has a namesake with the same traits."""
+        street = street_in(self.original(_ADDRESS))
+        phone = phone_in(self.original(_PHONE))
+        return self.key + part_of(self.key, self.zip, self.traits.id_under(self.key), street, phone)
 
     @property
     def form(self) -> Form:
-        """Return the patient of this record as the model compares it."""
+        """Return this record's name variant."""
         born_on = self.row["patient_born_on"]
-        is_child = self.row["filled_on"] < f"{int(born_on[:4]) + _ADULT_YEARS}{born_on[4:]}"
-        return _form(self.row[6:11], self.key, self.traits, self.original, is_child=is_child)
+        adult_on = f"{int(born_on[:4]) + _ADULT_YEARS}{born_on[4:]}"  # Dates are YYYY-MM-DD.
+        is_child = self.row["filled_on"] < adult_on
+        return _build_variant(self.row[PATIENT_COLUMNS], self.key, self.traits, self.original, is_child=is_child)
 
 
 @lru_cache(maxsize=64)  # One request compares its patient several times.
-def _form(columns: tuple[str, ...], key: str, traits: Traits, original: Original, *, is_child: bool) -> Form:
-    last_name, first_name, born_on, sex, zip_code = columns
+def _build_variant(patient: tuple[str, ...], key: str, traits: Traits, original: Original, *, is_child: bool) -> Form:
+    last_name, first_name, born_on, sex, zip_code, _species = patient
     return Form(
         middle=traits.middle,
         numbers=traits.numbers,
@@ -109,8 +138,8 @@ def _form(columns: tuple[str, ...], key: str, traits: Traits, original: Original
         born_on=born_on,
         sex=sex,
         zip=short_zip(zip_code),
-        street=street_in(original("PAT12")),
-        phone=phone_in(original("PAT17")),
+        street=street_in(original(_ADDRESS)),
+        phone=phone_in(original(_PHONE)),
         is_child=is_child,
         key=key,
     )
@@ -118,200 +147,241 @@ def _form(columns: tuple[str, ...], key: str, traits: Traits, original: Original
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """The records of one patient, oldest first. If ``is_unclear``, they fit several namesakes."""
+    """The records of one patient, oldest first. If ``is_unclear`` is set, they fit several namesakes."""
 
     entries: Sequence[Entry]
     is_unclear: bool = False
 
 
 def entry_in(row: Row) -> Entry:
-    """Return what a record says about its patient. The row has the columns of ``fills.of_keys``."""
-    original, person = read_original(row["original"]), Person(*row[6:12])
-    animal = animal_in(person.species, original)
-    if animal is not None:
-        traits = Traits(animal=" ".join(middle_words(animal)))
+    """Parse what a record says about its patient. The row has a fill's columns, and its submitted text in "original"."""
+    original = read_original(row["original"])
+    person = Person(*row[PATIENT_COLUMNS])
+    animal_name = animal_in(person.species, original)
+    if animal_name is not None:
+        traits = Traits(animal=" ".join(middle_words(animal_name)))
     else:
-        numbers = _numbers(row["dispenser"], original("PAT01"), original("PAT02"), original("PAT03"))
-        if second := original("PAT06"):
-            numbers = tuple(
-                sorted({*numbers, *_numbers(row["dispenser"], original("PAT04"), original("PAT05"), second)})
-            )
-        traits = Traits(
-            middle_words(original("PAT09")), numbers, None, generation_of(f"{person.last_name} {original('PAT11')}")
-        )
+        # PAT01 to PAT03 are the issuer, type and value of an identity number. PAT04 to PAT06 are those of a second one.
+        numbers = _parse_number(row["dispenser"], original("PAT01"), original("PAT02"), original("PAT03"))
+        if second_value := original("PAT06"):
+            second_numbers = _parse_number(row["dispenser"], original("PAT04"), original("PAT05"), second_value)
+            numbers = tuple(sorted({*numbers, *second_numbers}))
+        generation = generation_of(f"{person.last_name} {original(_NAME_SUFFIX)}")
+        traits = Traits(middle_words(original(_MIDDLE_NAME)), numbers, None, generation)
     return Entry(row, patient_key(person), short_zip(person.zip), traits, original)
 
 
 def entries_in(rows: Iterable[Row]) -> list[Entry]:
-    """Return each record once, oldest first. Of two rows of one record, the later one counts."""
-    read: dict[tuple[object, ...], Entry] = {}
-    found = {}
+    """Return each record once, oldest first. If two rows have the same fill key, the later row wins."""
+    parsed_by_patient: dict[tuple[object, ...], Entry] = {}
+    entries = {}
     for row in rows:
-        written = _written(row)
-        first = read.get(written) or read.setdefault(written, entry_in(row))
-        found[row["filled_on"], row[:6]] = Entry(row, *first[1:])
-    return [found[record] for record in sorted(found)]
+        patient_fields = _extract_patient_fields(row)
+        parsed = parsed_by_patient.get(patient_fields)
+        if parsed is None:
+            parsed = parsed_by_patient[patient_fields] = entry_in(row)
+        _, key, zip_code, traits, original = parsed
+        entries[row["filled_on"], row[_KEY_COLUMNS]] = Entry(row, key, zip_code, traits, original)
+    return [entries[date_and_key] for date_and_key in sorted(entries)]
 
 
 def differing_in(rows: Iterable[Row]) -> list[Entry]:
-    """Return one of each set of rows that say the same about their patient. The others are not parsed."""
-    return [entry_in(row) for row in {_written(row): row for row in rows}.values()]
+    """Parse one row for each distinct description of a patient, and skip the others."""
+    distinct_rows = {_extract_patient_fields(row): row for row in rows}
+    return [entry_in(row) for row in distinct_rows.values()]
 
 
-def _written(row: Row) -> tuple[object, ...]:
-    return row["dispenser"], row[6:12], patient_text(row["original"])
+def _extract_patient_fields(row: Row) -> tuple[object, ...]:
+    """Return a value that is equal only for rows of one pharmacy that describe their patient identically."""
+    return row["dispenser"], row[PATIENT_COLUMNS], patient_text(row["original"])
 
 
 def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
-    """Return one of each set of records that say the same about their patient."""
-    return {one.original: one for one in entries}.values()
+    """Return one record for each distinct description of a patient."""
+    return {entry.original: entry for entry in entries}.values()
 
 
 def forms_in(entries: Iterable[Entry]) -> set[Form]:
-    """Return the different forms in which these records have their patient."""
+    """Return the distinct name variants of these records."""
     return {entry.form for entry in differing(entries)}
 
 
 def animal_in(species: str, original: Original) -> str | None:
-    """Return the name of the animal in a record, which may be empty; None if the patient is a person."""
-    return animal_named(species, original("PAT23"), own_names_in(original))
+    """Return the name of the animal in a record, which may be empty, or None if the patient is a person."""
+    return animal_named(species, original(_ANIMAL_NAME), own_names_in(original))
 
 
 def animal_named(species: str, name: str, own_names: Iterable[str] = ()) -> str | None:
-    """Return the same as ``animal_in``, from the text of PAT23."""
+    """Return the animal's name from the text of PAT23, or None for a person. ``own_names`` are the record's other names."""
     return repaired(name) if is_animal(species_of(species, name, own_names)) else None
 
 
 def stray_animal_in(row: Row, original: Original) -> str:
-    """Return the name of an animal in the record of a person, if it has one. Many programs send the species 01 by default."""
-    name = original("PAT23")
-    is_stray = name and is_animal_name(name, own_names_in(original)) and animal_in(row["species"], original) is None
-    return repaired(name) if is_stray else ""
+    """Return the animal's name in a person's record, if any. Much pharmacy software sends species 01 (human) by default."""
+    name = original(_ANIMAL_NAME)
+    if not name or not is_animal_name(name, own_names_in(original)):
+        return ""
+    is_person = animal_in(row["species"], original) is None
+    return repaired(name) if is_person else ""
 
 
 def own_names_in(original: Original) -> Iterator[str]:
-    """Return the names of a record's person. They are read only if somebody needs them."""
+    """Return the person's last, first and middle name, prefix and suffix. Each is read only when it is needed."""
     return map(original, ("PAT07", "PAT08", "PAT09", "PAT10", "PAT11"))
 
 
 @lru_cache(maxsize=1024)
 def middle_words(text: str) -> tuple[str, ...]:
-    """Return the words and initials of a middle name. A placeholder such as NMN has none."""
+    """Return the words and initials of a middle name. A placeholder such as NMN (no middle name) has none."""
     words = all_words(text)
-    return () if "".join(words) in _NO_NAMES else words
+    return () if "".join(words) in _PLACEHOLDER_NAMES else words
 
 
 @lru_cache(maxsize=1024)
-def _numbers(dispenser: str, issuer: str, kind: str, text: str) -> tuple[Number, ...]:
-    kind, text = kind.zfill(2), "".join(filter(str.isalnum, text)).upper().lstrip("0")
-    if kind in _OF_ANY_KIND or _NO_NUMBER.fullmatch(text):
+def _parse_number(dispenser: str, issuer: str, kind: str, text: str) -> tuple[Number, ...]:
+    """Return a tuple with the normalized identity number, or an empty tuple if the number cannot be compared."""
+    kind = kind.zfill(2)
+    text = "".join(filter(str.isalnum, text)).upper().lstrip("0")
+    if kind in _INCOMPARABLE_NUMBER_TYPES or _PLACEHOLDER_NUMBER.fullmatch(text):
         return ()
-    return (Number(kind, dispenser if kind == _OF_A_PHARMACY else issuer.upper(), text),)
+    issuer = dispenser if kind == _PHARMACY_NUMBER_TYPE else issuer.upper()
+    return (Number(kind, issuer, text),)
 
 
 def evidence_of_namesakes(entries: Collection[Entry]) -> set[str]:
-    """Return what these records could be told apart by. The texts name nobody, and change if another person appears."""
-    written = {_form_of_traits(one.traits) for one in entries if one.traits.animal is None}
-    differences = {fact for pair in combinations(written, 2) for fact in compare(*pair, Counts()).differs}
-    found = [text for fact, text in _EVIDENCE.items() if fact in differences]
-    persons = len(_persons(written, _has_other_traits)[0]) if found else 1
-    return {f"{fact}: {persons} persons" for fact in found}
+    """Return the evidence that these records belong to several people, such as "different suffixes: 2 persons".
+
+    The text contains no personal data, and it changes when another person appears.
+    """
+    variants = {_build_traits_variant(entry.traits) for entry in entries if entry.traits.animal is None}
+    differing_fields: set[str] = set()
+    for variant, other in combinations(variants, 2):
+        differing_fields.update(compare(variant, other, Counts()).differs)
+    reasons = [reason for field_name, reason in _EVIDENCE.items() if field_name in differing_fields]
+    if not reasons:
+        return set()
+    people, _unclear = _cluster_variants(variants, _have_different_traits)
+    return {f"{reason}: {len(people)} persons" for reason in reasons}
 
 
 def namesakes(entries: Sequence[Entry]) -> list[Group]:
-    """Return the records of each person whom an administrator has told apart. That decision makes even a slip count."""
-    forms = [_form_of_traits(entry.traits) for entry in entries]
-    return _groups(entries, forms, *_persons(set(forms), _has_other_traits))
+    """Group records by person after an administrator has separated a key. Even a typo in a trait then separates them."""
+    variants = [_build_traits_variant(entry.traits) for entry in entries]
+    people, unclear = _cluster_variants(set(variants), _have_different_traits)
+    return _group_entries(entries, variants, people, unclear)
 
 
 def persons_in(entries: Sequence[Entry], counts: Counts, *, by_home: bool) -> list[Group]:
-    """Return the records of each person by the model. Records that fit several persons stay apart from all of them.
+    """Group records by person according to the model. Records that fit several people stay separate from all of them.
 
-    With ``by_home``, a common name at another address is another person, unless a second fact joins them.
+    With ``by_home``, a common name at another address is another person, unless an identity number or phone links the two.
     """
 
     @cache
-    def verdict(form: Form, other: Form) -> Verdict:
-        return compare(form, other, counts)
+    def compare_cached(variant: Form, other: Form) -> Verdict:
+        return compare(variant, other, counts)
 
-    def are_apart(form: Form, other: Form) -> bool:
-        if (form.middle, form.numbers, form.generation) == (other.middle, other.numbers, other.generation):
+    def are_different_people(variant: Form, other: Form) -> bool:
+        if (variant.middle, variant.numbers, variant.generation) == (other.middle, other.numbers, other.generation):
             return False
-        return verdict(form, other).is_contradicted and verdict(form, other).likeness != "same"
+        verdict = compare_cached(variant, other)
+        return verdict.is_contradicted and verdict.likeness != "same"
 
-    def are_joined(form: Form, other: Form) -> bool:
-        found = verdict(form, other)
-        return found.likeness == "same" or found.has_second_fact or {"street", "ZIP code"}.isdisjoint(found.differs)
+    def are_linked(variant: Form, other: Form) -> bool:
+        verdict = compare_cached(variant, other)
+        if verdict.likeness == "same" or verdict.has_second_fact:
+            return True
+        return {"street", "ZIP code"}.isdisjoint(verdict.differs)
 
-    form_by_text = {entry.original: entry.form for entry in differing(entries)}
-    persons, unclear = _persons(set(form_by_text.values()), are_apart)
+    variant_by_original = {entry.original: entry.form for entry in differing(entries)}
+    people, unclear = _cluster_variants(set(variant_by_original.values()), are_different_people)
     if by_home:
-        persons = [part for person in persons for part in _connected(person, are_joined)]
-    return _groups(entries, [form_by_text[entry.original] for entry in entries], persons, unclear)
+        people = [component for person in people for component in _find_connected_components(person, are_linked)]
+    variants = [variant_by_original[entry.original] for entry in entries]
+    return _group_entries(entries, variants, people, unclear)
 
 
-def _form_of_traits(traits: Traits) -> Form:
+def _build_traits_variant(traits: Traits) -> Form:
     return Form(traits.middle, traits.numbers, traits.generation)
 
 
-def _has_other_traits(form: Form, other: Form) -> bool:
-    return not _EVIDENCE.keys().isdisjoint(compare(form, other, Counts()).differs)
+def _have_different_traits(variant: Form, other: Form) -> bool:
+    differing_fields = compare(variant, other, Counts()).differs
+    return not _EVIDENCE.keys().isdisjoint(differing_fields)
 
 
-def _groups(
-    entries: Sequence[Entry], forms: Sequence[Form], persons: Iterable[Collection[Form]], unclear: Collection[Form]
+def _group_entries(
+    entries: Sequence[Entry], variants: Sequence[Form], people: Iterable[Collection[Form]], unclear: Collection[Form]
 ) -> list[Group]:
-    written = [*zip(entries, forms, strict=True)]
-    groups = [Group([entry for entry, form in written if form in person]) for person in persons]
-    apart: dict[tuple[Traits, str], list[Entry]] = defaultdict(list)
-    for entry, form in written:
-        if form in unclear:
-            apart[entry.traits, entry.zip].append(entry)
-    return groups + [Group(found, is_unclear=True) for found in apart.values()]
+    """Return a group for each person, and then the unclear records by traits and ZIP code. Each entry has one variant."""
+    pairs = [*zip(entries, variants, strict=True)]
+    groups = [Group([entry for entry, variant in pairs if variant in person]) for person in people]
+    unclear_entries: dict[tuple[Traits, str], list[Entry]] = defaultdict(list)
+    for entry, variant in pairs:
+        if variant in unclear:
+            unclear_entries[entry.traits, entry.zip].append(entry)
+    return groups + [Group(members, is_unclear=True) for members in unclear_entries.values()]
 
 
-def _persons(written: Iterable[Form], are_apart: Callable[[Form, Form], bool]) -> tuple[list[list[Form]], set[Form]]:
-    """Return the forms of each person, and those that fit several. The most complete ones are placed first."""
-    in_order = sorted(written, key=lambda one: (-len(one.numbers), -len("".join(one.middle)), -one.generation, one))
-    persons: list[list[Form]] = []
+def _cluster_variants(variants: Iterable[Form], are_different: _PairTest) -> tuple[list[list[Form]], set[Form]]:
+    """Return the name variants of each person, and the variants that fit several people.
 
-    def fitting_persons(form: Form) -> list[list[Form]]:
-        return [person for person in persons if not any(are_apart(form, other) for other in person)]
+    The first pass starts a new person for each variant that conflicts with everyone so far, taking the most complete variants
+    first. The second pass assigns the remaining variants, so that each is compared with all of these people.
+    """
+    people: list[list[Form]] = []
 
-    rest = []
-    for one in in_order:
-        if fitting_persons(one):
-            rest.append(one)
+    def find_compatible_people(variant: Form) -> list[list[Form]]:
+        return [person for person in people if not any(are_different(variant, other) for other in person)]
+
+    remaining = []
+    for variant in sorted(variants, key=_rank_by_completeness):
+        if find_compatible_people(variant):
+            remaining.append(variant)
         else:
-            persons.append([one])
+            people.append([variant])
+
     unclear = set()
-    for one in rest:
-        fitting = fitting_persons(one)
-        if len(fitting) > 1:
-            fitting = [
-                person for person in fitting if any({*one.numbers} & {*its.numbers} for its in person)
-            ] or fitting
-        if len(fitting) > 1:
-            unclear.add(one)
-        elif fitting:
-            fitting[0].append(one)
+    for variant in remaining:
+        compatible = find_compatible_people(variant)
+        if len(compatible) > 1:
+            with_shared_number = [person for person in compatible if _shares_identity_number(variant, person)]
+            compatible = with_shared_number or compatible
+        if len(compatible) > 1:
+            unclear.add(variant)
+        elif compatible:
+            compatible[0].append(variant)
         else:
-            persons.append([one])
-    return persons, unclear
+            people.append([variant])
+    return people, unclear
 
 
-def _connected(forms: Iterable[Form], are_joined: Callable[[Form, Form], bool]) -> list[list[Form]]:
-    """Return the parts between which no two forms are joined."""
-    parts: list[list[Form]] = []
-    for form in forms:
-        joined = [part for part in parts if any(are_joined(form, other) for other in part)]
-        parts = [part for part in parts if part not in joined] + [[form, *(other for part in joined for other in part)]]
-    return parts
+def _rank_by_completeness(variant: Form) -> tuple[int, int, int, Form]:
+    return -len(variant.numbers), -len("".join(variant.middle)), -variant.generation, variant
+
+
+def _shares_identity_number(variant: Form, others: Iterable[Form]) -> bool:
+    return any(number in variant.numbers for other in others for number in other.numbers)
+
+
+def _find_connected_components(variants: Iterable[Form], are_linked: _PairTest) -> list[list[Form]]:
+    """Split the variants into groups, so that no variant is linked to a variant in another group."""
+    components: list[list[Form]] = []
+    for variant in variants:
+        merged = [variant]
+        unlinked = []
+        for component in components:
+            if any(are_linked(variant, other) for other in component):
+                merged += component
+            else:
+                unlinked.append(component)
+        components = [*unlinked, merged]
+    return components
 
 
 def by_animal(entries: Iterable[Entry]) -> Mapping[str | None, Sequence[Entry]]:
-    """Return the records of each animal by its name. Those of persons are under None."""
-    found: dict[str | None, list[Entry]] = defaultdict(list)
-    for one in entries:
-        found[one.traits.animal].append(one)
-    return found
+    """Group records by the animal's name. The records of people are under None."""
+    entries_by_name: dict[str | None, list[Entry]] = defaultdict(list)
+    for entry in entries:
+        entries_by_name[entry.traits.animal].append(entry)
+    return entries_by_name

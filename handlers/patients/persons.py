@@ -1,7 +1,14 @@
-"""Say which patients the records under some keys belong to now (rule 82).
+"""Determine which patients the records under some patient keys currently belong to (rule 82).
 
-Administrators decide first: they merge keys and tell persons apart. Until they do, records that the model does not take for one
-person are kept apart here. So is each animal.
+A patient key is a hash of the names, birth date and sex, and normally it is also the patient's ID. Two records belong to the
+same patient if they have the same key, with these exceptions:
+
+1. Administrators can merge different keys into one patient, or separate the people who share a key. Their decisions come first.
+2. Until they decide, records that the matching model does not consider one person are kept separate. These people are
+   namesakes, and the ID of each is the key followed by a hash of their traits (middle name, suffix and identity numbers).
+3. Each animal is a separate patient.
+
+An ``Entry`` is a stored record with its parsed patient details. The projection is the background job that indexes new records.
 """
 
 from __future__ import annotations
@@ -33,22 +40,23 @@ from store.history import fills
 from store.patients import patients, proposals
 from store.reviews.treatments import PatientRecord, RecordKey
 
-_OTHER_HOMES: Final = "different addresses"
+_ADDRESS_EVIDENCE: Final = "different addresses"
+_ADDRESS_FIELD: Final = "PAT12"
 
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """A patient with all records, oldest first.
-
-    ``decided_id`` is the id by the administrators' decisions alone. Namesakes share it, and ``evidence`` says why they are
-    several. If ``is_unclear``, the records fit more than one of them.
-    """
+    """A patient with all of their records."""
 
     patient_id: str
     decided_id: str
+    """The ID according to administrators' decisions alone. Namesakes whom only the model separates share it."""
     entries: Sequence[Entry]
+    """The records, oldest first."""
     is_unclear: bool = False
+    """Whether the records fit more than one namesake."""
     evidence: Set[str] = frozenset()
+    """The reasons why ``decided_id`` covers several people, such as "different suffixes: 2 persons"."""
 
     @property
     def is_animal(self) -> bool:
@@ -57,113 +65,161 @@ class Known:
 
     @property
     def forms(self) -> set[Form]:
-        """Return the forms in which the patient was written."""
+        """Return the patient's name variants: the distinct ways in which the records describe them."""
         return forms_in(self.entries)
 
 
 async def known_under(tx: Transaction, keys: Collection[str], unread: Sequence[Row] = ()) -> list[Known]:
-    """Return the patients who have records under these keys. ``unread`` has records that the projection has not read yet."""
-    return (await _read(tx, keys, unread)).known
+    """Return the patients who have records under these keys. ``unread`` holds records that await projection."""
+    loaded = await _load_patients(tx, keys, unread)
+    return loaded.patients
 
 
 async def known_with(unread: Unread, keys: Collection[str]) -> list[Known]:
-    """Return the patients under these keys, with the unread records of all keys that were merged with them."""
+    """Return the patients under these keys, including their records that await projection.
+
+    Those records can only be found by birth date. Loading may reveal merged keys with other birth dates, so it is repeated
+    until no additional records appear.
+    """
     await unread.read_noted(keys)
     while True:
-        found = await _read(unread.tx, keys, unread.rows)
-        unread.note(found.born_on)
-        if not await unread.read_keys(found.keys):
-            return found.known
+        loaded = await _load_patients(unread.tx, keys, unread.rows)
+        unread.note(loaded.birth_date_by_key)
+        has_more_records = await unread.read_keys(loaded.keys)
+        if not has_more_records:
+            return loaded.patients
 
 
-class _Read(NamedTuple):
+class _LoadedPatients(NamedTuple):
     """Some patients, all their keys, and the birth date of each key that has records."""
 
-    known: list[Known]
+    patients: list[Known]
     keys: Set[str]
-    born_on: Mapping[str, str]
+    birth_date_by_key: Mapping[str, str]
 
 
-async def _read(tx: Transaction, keys: Collection[str], unread: Sequence[Row]) -> _Read:
-    shared = await patients.merged_or_told_apart(tx, keys) if keys else set()
-    whose = await concerned_by(tx, shared, unread) if shared else PatientLookup.each_alone(())
-    decided = whose.keys
-    wanted = {*keys, *decided}
-    by_patient: dict[str, list[Entry]] = defaultdict(list)
-    entries = entries_in((*await fills.all_of_keys(tx, wanted), *unread)) if wanted else ()
-    for one in entries:
-        if one.key in wanted and (owner := whose.owner_of_entry(one) if one.key in decided else one.key):
-            by_patient[owner].append(one)
+async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Sequence[Row]) -> _LoadedPatients:
+    """Load the records under these keys and under the keys merged with them, and group the records by patient."""
+    merged_or_separated = await patients.merged_or_told_apart(tx, keys) if keys else set()
+    if merged_or_separated:
+        lookup = await concerned_by(tx, merged_or_separated, unprojected)
+    else:
+        lookup = PatientLookup.each_alone(())
+    decided_keys = lookup.keys
+    all_keys = {*keys, *decided_keys}
+    entries = entries_in((*await fills.all_of_keys(tx, all_keys), *unprojected)) if all_keys else ()
+
+    entries_by_id: dict[str, list[Entry]] = defaultdict(list)
+    for entry in entries:
+        if entry.key not in all_keys:
+            continue
+        decided_id = lookup.owner_of_entry(entry) if entry.key in decided_keys else entry.key
+        if decided_id:
+            entries_by_id[decided_id].append(entry)
+
     counts = Counts()
-    known = [one for owner, some in by_patient.items() for one in await _separated(tx, owner, some, whose, counts)]
-    return _Read(known, wanted, {one.key: one.row["patient_born_on"] for one in entries})
+    loaded = []
+    for decided_id, own_entries in entries_by_id.items():
+        loaded += await _separate_patients(tx, decided_id, own_entries, lookup, counts)
+    birth_date_by_key = {entry.key: entry.row["patient_born_on"] for entry in entries}
+    return _LoadedPatients(loaded, all_keys, birth_date_by_key)
 
 
-async def _separated(
-    tx: Transaction, decided_id: str, entries: Sequence[Entry], whose: PatientLookup, counts: Counts
+async def _separate_patients(
+    tx: Transaction, decided_id: str, entries: Sequence[Entry], lookup: PatientLookup, counts: Counts
 ) -> list[Known]:
-    """Return the patients who stand under one id."""
-    whole = Known(decided_id, decided_id, entries, decided_id in whose.unclear)
-    written = {(one.traits, one.zip, street_in(one.original("PAT12"))) for one in differing(entries)}
-    if len(written) == 1 and not entries[0].traits.animal:
-        return [whole]
-    key, kinds = decided_id[:KEY_DIGITS], by_animal(entries)
-    if [*kinds] == [""]:
-        return [whole]
-    found = [Known(some[0].traits.id_under(key), decided_id, some) for name, some in kinds.items() if name is not None]
-    people = kinds.get(None, ())
-    await read_counts(tx, forms_in(people), counts)
-    by_home = decided_id not in whose.patients  # no administrator has decided on it
-    merged: dict[str, list[Entry]] = defaultdict(list)
-    for one in people:  # an administrator who merges two ids has seen how they differ
-        merged[whose.id_of_entry(one)].append(one)
-    evidence: set[str] = set()
-    for some in merged.values():
-        if (number := len(persons_in(some, counts, by_home=by_home))) > 1:
-            evidence |= evidence_of_namesakes(some) or {f"{_OTHER_HOMES}: {number} persons"}
-    if evidence and not await _is_declared_one(tx, decided_id, evidence):
-        groups = persons_in(people, counts, by_home=by_home)
-        for group, patient_id in zip(groups, _ids_of(groups, key), strict=True):
-            found.append(Known(patient_id, decided_id, group.entries, group.is_unclear, evidence))
-    elif people:  # animals stand under a person's key only until an upgraded store has moved them
-        found.append(Known(Traits().id_under(key), decided_id, people) if found else whole)
-    return found
+    """Split the records under one ID into animals and namesakes. Most IDs have a single patient."""
+    single_patient = Known(decided_id, decided_id, entries, is_unclear=decided_id in lookup.unclear)
+    descriptions = {
+        (entry.traits, entry.zip, street_in(entry.original(_ADDRESS_FIELD))) for entry in differing(entries)
+    }
+    if len(descriptions) == 1 and not entries[0].traits.animal:
+        return [single_patient]
+    entries_by_animal = by_animal(entries)  # People are under None, and an animal without a name is under "".
+    if [*entries_by_animal] == [""]:
+        return [single_patient]
 
-
-def _ids_of(groups: Sequence[Group], key: str) -> list[str]:
-    """Return the id of each namesake: by the traits of the first record, or by its home if another has the same."""
-    firsts = [group.entries[0] for group in groups]
-    ids = [
-        first.traits.id_under(key, first.zip if group.is_unclear else "")
-        for first, group in zip(firsts, groups, strict=True)
+    key = decided_id[:KEY_DIGITS]
+    animals = [
+        Known(animal_entries[0].traits.id_under(key), decided_id, animal_entries)
+        for name, animal_entries in entries_by_animal.items()
+        if name is not None
     ]
-    uses = Counter(ids)
-    return [
-        patient_id if uses[patient_id] == 1 else first.id_by_home for patient_id, first in zip(ids, firsts, strict=True)
-    ]
+    human_entries = entries_by_animal.get(None, ())
+    await read_counts(tx, forms_in(human_entries), counts)
+    by_home = decided_id not in lookup.patients  # Addresses separate people only until an administrator has decided.
+    evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
+
+    people = []
+    if evidence and not await _is_declared_one_person(tx, decided_id, evidence):
+        groups = persons_in(human_entries, counts, by_home=by_home)
+        for group, patient_id in zip(groups, _assign_namesake_ids(groups, key), strict=True):
+            people.append(Known(patient_id, decided_id, group.entries, group.is_unclear, evidence))
+    elif not animals:
+        people.append(single_patient)
+    elif human_entries:  # Animals share a person's key only until an upgraded database has moved their records.
+        people.append(Known(Traits().id_under(key), decided_id, human_entries))
+    return animals + people
 
 
-async def _is_declared_one(tx: Transaction, patient_id: str, evidence: Set[str]) -> bool:
-    """Tell whether an administrator saw this evidence, and declined to tell the persons apart or joined them again.
+def _collect_namesake_evidence(
+    entries: Iterable[Entry], lookup: PatientLookup, counts: Counts, *, by_home: bool
+) -> set[str]:
+    """Return the reasons why these records belong to several people, or an empty set if they belong to one.
 
-    Any such decision showed the addresses, also if they were not its evidence.
+    Differences between merged IDs are not evidence, because the administrator who merged them has seen how they differ.
     """
-    is_about_homes = all(fact.startswith(_OTHER_HOMES) for fact in evidence)
-    return any(
-        evidence <= set(one.evidence)
-        or (is_about_homes and not any(fact.startswith(_OTHER_HOMES) for fact in one.evidence))
-        for one in await proposals.between(tx, [patient_id], [""])
-        if one.state in ("declined", "told_apart")
-    )
+    entries_by_unmerged_id: dict[str, list[Entry]] = defaultdict(list)
+    for entry in entries:
+        entries_by_unmerged_id[lookup.id_of_entry(entry)].append(entry)
+    evidence: set[str] = set()
+    for own_entries in entries_by_unmerged_id.values():
+        person_count = len(persons_in(own_entries, counts, by_home=by_home))
+        if person_count > 1:
+            evidence |= evidence_of_namesakes(own_entries) or {f"{_ADDRESS_EVIDENCE}: {person_count} persons"}
+    return evidence
+
+
+def _assign_namesake_ids(groups: Sequence[Group], key: str) -> list[str]:
+    """Return each namesake's ID. It comes from the oldest record's traits, and from its address if those are not unique."""
+    oldest_entries = [group.entries[0] for group in groups]
+    ids_by_traits = [
+        entry.traits.id_under(key, entry.zip if group.is_unclear else "")
+        for entry, group in zip(oldest_entries, groups, strict=True)
+    ]
+    uses = Counter(ids_by_traits)
+    return [
+        patient_id if uses[patient_id] == 1 else entry.id_by_home
+        for patient_id, entry in zip(ids_by_traits, oldest_entries, strict=True)
+    ]
+
+
+async def _is_declared_one_person(tx: Transaction, patient_id: str, evidence: Set[str]) -> bool:
+    """Return whether an administrator saw this evidence, and declined to separate the people or joined them again.
+
+    Every such decision showed the addresses, even if they were not part of its evidence.
+    """
+    is_only_addresses = all(reason.startswith(_ADDRESS_EVIDENCE) for reason in evidence)
+    for proposal in await proposals.between(tx, [patient_id], [""]):  # A proposal to separate has no second ID.
+        if proposal.state not in ("declined", "told_apart"):
+            continue
+        if evidence <= set(proposal.evidence):
+            return True
+        if is_only_addresses and not any(reason.startswith(_ADDRESS_EVIDENCE) for reason in proposal.evidence):
+            return True
+    return False
 
 
 @dataclass(frozen=True, slots=True)
 class Owned:
-    """The records of some patients: all under ``keys``, or those in ``records``. ``ids`` are all that may have named them."""
+    """The records that belong to some patients."""
 
     keys: Set[str]
+    """The patient keys of the records."""
     ids: Set[str]
+    """Every ID that may have referred to these patients."""
     records: Set[RecordKey] | None = None
+    """The keys of their fills, or None if all records under ``keys`` are theirs."""
 
     def has(self, record: PatientRecord) -> bool:
         """Return whether a record is one of theirs."""
@@ -173,27 +229,36 @@ class Owned:
 async def owned_by(
     tx: Transaction, people: Collection[str], born_on: Collection[str] = (), *, unread: Unread | None = None
 ) -> Owned:
-    """Return the records of these patient ids.
+    """Return the records of the patient IDs in ``people``.
 
-    Those that arrived a moment ago count if you pass one of their birth dates, or the request's ``unread`` records.
+    To include records that await projection, pass one of the patients' birth dates, or the request's ``unread`` cache.
     """
-    keys = {one[:KEY_DIGITS] for one in people}
-    if keys.issuperset(people) and not await patients.merged_or_told_apart(tx, keys):  # as for most people
+    keys = {patient_id[:KEY_DIGITS] for patient_id in people}
+    are_plain_keys = keys.issuperset(people)
+    if are_plain_keys and not await patients.merged_or_told_apart(tx, keys):  # This is the usual case.
         return Owned(keys, keys)
     if born_on:
         unread = unread or Unread(tx)
         await unread.read(born_on)
-    entries = entries_of(people, await (known_with(unread, keys) if unread else known_under(tx, keys)))
-    ids = {*people, *(name for one in differing(entries) for name in one.ids)}
-    return Owned({one.key for one in entries}, ids, {one.record for one in entries})
+    loaded = await known_with(unread, keys) if unread else await known_under(tx, keys)
+    entries = entries_of(people, loaded)
+    possible_ids = {patient_id for entry in differing(entries) for patient_id in entry.ids}
+    return Owned(
+        keys={entry.key for entry in entries},
+        ids={*people, *possible_ids},
+        records={entry.record for entry in entries},
+    )
 
 
 def entries_of(people: Iterable[str], known: Sequence[Known]) -> list[Entry]:
-    """Return the records of these patient ids. An id from before a decision still names the records that it had."""
-    found: list[Entry] = []
+    """Return the records of the patient IDs in ``people``. An ID from before a decision still refers to the records it had."""
+    entries: list[Entry] = []
     for patient_id in people:
-        now = [one for one in known if patient_id in (one.patient_id, one.decided_id)]
-        found += [entry for one in now for entry in one.entries] or [
-            entry for one in known for entry in one.entries if patient_id in (entry.key, *entry.ids)
-        ]
-    return found
+        current = [patient for patient in known if patient_id in (patient.patient_id, patient.decided_id)]
+        own_entries = [entry for patient in current for entry in patient.entries]
+        if not own_entries:
+            own_entries = [
+                entry for patient in known for entry in patient.entries if patient_id in (entry.key, *entry.ids)
+            ]
+        entries += own_entries
+    return entries

@@ -1,8 +1,11 @@
-"""Give the records of earlier releases their present patient keys. The projection does this once, before all other work.
+"""Give the records of earlier releases their current patient keys. The projection does this once, before all other work.
 
-Few records change. Release 0.1.0 made other keys of a garbled name, or of one with a blank for an apostrophe. That key is merged
-with the new one, so its reviews, alerts, merges and releases stay valid. Releases up to 0.4.0 took some persons for animals, and
-some animals for their owners. Such a record moves alone, because the others under its key may be right.
+A patient key is a hash of the names, birth date, sex and species. The projection is the background job that indexes records by
+that key. A span is a range of records in the order of their messages.
+
+Few records change. Release 0.1.0 made a different key for a garbled name, or for one with a space in place of an apostrophe. That
+key is merged with the new one, so its reviews, alerts, merges and released reports stay valid. Releases up to 0.4.0 mistook some
+people for animals, and some animals for their owners. Such a record moves alone, because the others under its key may be right.
 """
 
 from __future__ import annotations
@@ -12,13 +15,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from handlers.patients.keys import Person, former_key, is_animal, part_of, patient_key
+from handlers.patients.keys import PATIENT_COLUMNS, Person, former_key, is_animal, part_of, patient_key
 from handlers.patients.names import repaired, sounds_of, surname
 from handlers.patients.namesakes import animal_in
 from handlers.patients.normalization import identity_of
 from handlers.patients.originals import read_original
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
+from store.fill_rows import read_fill_patient
 from store.patients import identities, patients, proposals, rekeying
 from store.patients.patients import Decision
 from store.reviews import spans, treatments
@@ -27,55 +31,67 @@ from store.reviews.treatments import RETURNED
 
 _PAGE_RECORDS: Final = 2000
 _HUMAN: Final = "01"
-_BY, _REASON = "upgrade", "Both spellings are one name since release 0.2.0."
+_SPECIES_FIELD: Final = "PAT20"
+_DECIDED_BY: Final = "upgrade"
+_REASON: Final = "Both spellings are one name since release 0.2.0."
 
 
 @dataclass(frozen=True, slots=True)
 class Moves:
-    """The records of the messages up to ``upto`` whose patient may have another key now."""
+    """A batch of records whose patient key may have changed."""
 
     upto: int
+    """The sequence number of the last message that the batch covers."""
     records: Sequence[tuple[Row, Person]]
+    """Each record, with its patient as they should be stored."""
     end: Position | None = None
-    """Where the search goes on. Without it, that is the message after ``upto``."""
+    """Where the next batch starts. If this is None, it starts at the message after ``upto``."""
 
 
 async def next_moves(tx: Transaction, *, upto: int) -> Moves:
-    """Return the records to move in the next span."""
+    """Return the next batch of records to move, up to the message with the sequence number ``upto``."""
     start = await spans.position(tx, "patient_keys")
-    return await _moves_in(tx, await spans.next_span(tx, start, upto=upto, limit=_PAGE_RECORDS))
+    span = await spans.next_span(tx, start, upto=upto, limit=_PAGE_RECORDS)
+    return await _moves_in(tx, span)
 
 
 async def _moves_in(tx: Transaction, span: Span) -> Moves:
-    found = []
-    has_former_names = await rekeying.has_former_names(tx)
+    records = []
+    has_former_names = await rekeying.has_former_names(tx)  # These are names that release 0.1.0 stored.
     for row in await rekeying.records_in(tx, span):
-        stored = Person(*row[6:12])
-        if row["is_present"] and stored.species != _HUMAN and _is_for_animal(row) != is_animal(stored.species):
-            found.append((row, stored._replace(species=_HUMAN if is_animal(stored.species) else ANIMAL)))
-        elif has_former_names and (surname(stored.last_name), repaired(stored.first_name)) != stored[:2]:
-            found.append((row, stored))
-    return Moves(span.upto, found, span.end)
+        stored = Person(*row[PATIENT_COLUMNS])
+        is_current_version = row["is_present"]
+        if is_current_version and stored.species != _HUMAN and _is_for_animal(row) != is_animal(stored.species):
+            species = _HUMAN if is_animal(stored.species) else ANIMAL
+            records.append((row, stored._replace(species=species)))
+        elif has_former_names:
+            repaired_names = (surname(stored.last_name), repaired(stored.first_name))
+            if repaired_names != (stored.last_name, stored.first_name):
+                records.append((row, stored))
+    return Moves(span.upto, records, span.end)
 
 
 def _is_for_animal(row: Row) -> bool:
+    """Return whether the record as it was submitted describes an animal."""
     original = read_original(row["original"])
-    return animal_in(original("PAT20"), original) is not None
+    return animal_in(original(_SPECIES_FIELD), original) is not None
 
 
 async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: datetime) -> None:
-    """Move the records, and mark their patients to be counted again."""
+    """Move the records, and flag their patients for a recount."""
     for row, person in moves.records:
-        stored = Person(*row[6:12])
-        was, becomes = former_key(stored), patient_key(person)
+        stored = Person._make(read_fill_patient(row))
+        old_key = former_key(stored)
+        new_key = patient_key(person)
         if person != stored:
             await _change_species(tx, row, person)
-        elif was != becomes:
-            await rekeying.move(tx, row, was=was, becomes=becomes, is_animal=is_animal(person.species))
-            await treatments.mark(tx, {was, becomes})
-            await _join(tx, was, becomes, person, Decision(by=_BY, reason=_REASON, now=now, seq=row["seq"]))
-        written = identity_of(person, becomes)
-        await identities.add(tx, [(*written, sounds_of(written.last_name, written.first_name))])
+        elif old_key != new_key:
+            await rekeying.move(tx, row, was=old_key, becomes=new_key, is_animal=is_animal(person.species))
+            await treatments.mark(tx, {old_key, new_key})
+            decision = Decision(by=_DECIDED_BY, reason=_REASON, now=now, seq=row["seq"])
+            await _merge_keys(tx, old_key, new_key, person, decision)
+        identity = identity_of(person, new_key)  # This is the patient's entry in the search index.
+        await identities.add(tx, [(*identity, sounds_of(identity.last_name, identity.first_name))])
     await spans.move_to(tx, "patient_keys", moves.end or Position(moves.upto + 1))
     if is_last:
         await rekeying.pass_to(tx, moves.upto, is_last=True)
@@ -83,33 +99,39 @@ async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: date
 
 async def _change_species(tx: Transaction, row: Row, person: Person) -> None:
     """Store the species of a record, and move it to its patient. Earlier versions stay as they were (rule 60)."""
-    marks = row["marks"]
-    if not is_animal(person.species):  # Some drugs need not be reported, but only for an animal.
-        marks = " ".join((*(mark for mark in marks.split() if mark != "not_reportable"), RETURNED))
-    if not await rekeying.note_species(tx, row, species=person.species, marks=marks):
-        return  # it was revised meanwhile, and comes again with that message
-    stored, becomes = Person(*row[6:12]), patient_key(person)
-    has_duty = treatments.duty_of(marks, is_animal=is_animal(person.species))
-    for was in sorted({former_key(stored), patient_key(stored)}):
-        await rekeying.move_with_duty(tx, row, was=was, becomes=becomes, has_duty=has_duty)
-        await treatments.mark(tx, {was, becomes})
+    flags = row["marks"]
+    if not is_animal(person.species):  # Some drugs are exempt from reporting, but only for an animal.
+        kept_flags = [flag for flag in flags.split() if flag != "not_reportable"]
+        flags = " ".join((*kept_flags, RETURNED))
+    if not await rekeying.note_species(tx, row, species=person.species, marks=flags):
+        return  # The record was revised meanwhile, and will be processed again with that message.
+    stored = Person._make(read_fill_patient(row))
+    new_key = patient_key(person)
+    requires_review = treatments.duty_of(flags, is_animal=is_animal(person.species))
+    for old_key in sorted({former_key(stored), patient_key(stored)}):
+        await rekeying.move_with_duty(tx, row, was=old_key, becomes=new_key, has_duty=requires_review)
+        await treatments.mark(tx, {old_key, new_key})
 
 
-async def _join(tx: Transaction, was: str, becomes: str, person: Person, decision: Decision) -> None:
-    """Let both keys stand for one patient. If the persons of one were told apart, so are those of the other."""
+async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Person, decision: Decision) -> None:
+    """Make both keys refer to one patient. If the people under one key were separated, so are those under the other."""
     await patients.lock_decisions(tx)
-    if any((await patients.told_apart(tx, [was, becomes])).values()):
-        for key in (was, becomes):
+    is_separated = await patients.told_apart(tx, [old_key, new_key])
+    if any(is_separated.values()):
+        for key in (old_key, new_key):
             if not await patients.merged_keys(tx, key):
                 await patients.tell_apart(tx, key, decision)
-    _, old = await patients.resolve(tx, was, part_of(was, person.zip))
-    _, new = await patients.resolve(tx, becomes, part_of(becomes, person.zip))
-    if old == new:
+    _, old_id = await patients.resolve(tx, old_key, part_of(old_key, person.zip))
+    _, new_id = await patients.resolve(tx, new_key, part_of(new_key, person.zip))
+    if old_id == new_id:
         return
-    # Users may have noted an id, so one that was in use stays.
-    into, merging = (new, old) if await identities.is_known(tx, becomes, born_on=person.born_on) else (old, new)
-    keys = (await patients.keys_of(tx, [merging]))[merging]
+    # Users may have written down an ID, so keep the one that was in use.
+    is_new_key_in_use = await identities.is_known(tx, new_key, born_on=person.born_on)
+    target_id = new_id if is_new_key_in_use else old_id
+    source_id = old_id if is_new_key_in_use else new_id
+    keys_by_patient = await patients.keys_of(tx, [source_id])
+    keys = keys_by_patient[source_id]
     for key in keys:
-        await patients.merge(tx, key, was=merging, becomes=into, decision=decision)
-    await proposals.note_merge(tx, [merging], into, keys, decision)
-    await treatments.mark(tx, {into, *keys})
+        await patients.merge(tx, key, was=source_id, becomes=target_id, decision=decision)
+    await proposals.note_merge(tx, [source_id], target_id, keys, decision)
+    await treatments.mark(tx, {target_id, *keys})

@@ -1,4 +1,24 @@
-"""Find the patients whom a user may mean (rules 82–87). A search creates nobody and merges nobody."""
+"""Find the patients whom a user's search may mean (rules 82–87). A search never creates or merges patients.
+
+A patient key is a hash of the names, birth date and sex. The search index has an ``Identity`` for each spelling and ZIP code
+under a key. A name variant (``Form``) holds the details that the matching model compares, and the model's scores are in bits.
+
+A search for a person has four steps:
+
+1. Take from the index everyone with the requested birth date, or with similar-sounding names and a related date or ZIP code.
+2. Score these candidates against the query, and load the records of the promising keys.
+3. The records show which patients these are: one key may hold two namesakes, and an administrator may have merged two keys.
+   Score each patient again by the best name variant, now including the middle name and suffix.
+4. List the exact matches first, and then everyone else who scores at least -4 bits.
+
+For example, a user searches a new database for Robert Miller, born 1980-03-04. Every score starts at -20:
+
+- Robert Miller, 1980-03-04, gains 12.3 for the last name, 9 for the first name and 15 for the date: 16.3, and an exact match.
+- Bob Miller, 1980-03-04, gains 3 less for the nickname: 13.3. He is listed second, and is not exact.
+- Susan Clark, 1980-03-04, gains 15 for the date and loses 11 for the names: -16. Her records are never loaded.
+
+Being listed does not make two people the same patient. Robert and Bob remain separate until an administrator merges them.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +32,7 @@ from handlers.patients.hints import Hints
 from handlers.patients.keys import KEY_DIGITS, part_of, short_zip
 from handlers.patients.matches import Match, match_of
 from handlers.patients.matching import POINTS_MIN, Names, Wanted, animal_points, is_exact
-from handlers.patients.model import LISTED_BITS, Form, compare, is_other_middle_name
+from handlers.patients.model import LISTED_BITS, Form, Verdict, compare, is_other_middle_name
 from handlers.patients.name_variants import form_of_identity, form_of_names
 from handlers.patients.names import generation_of
 from handlers.patients.namesakes import Entry, differing, middle_words
@@ -22,187 +42,277 @@ from handlers.patients.unprojected_records import Unread
 from handlers.patients.value_frequencies import read_counts
 from messages.history import Animal, Criteria
 from store.contract import Row, Transaction
+from store.fill_rows import read_fill_patient
 from store.patients import patients
 from store.patients.identities import Identity
 
 _MIDDLE_NAME_BITS: Final = 5
-"""So much can a typed middle name add, which the index does not have."""
+"""The most that a middle name in the query can add to a candidate's score. The index has no middle names."""
+
+_ScoredIdentity = tuple[bool, float, Identity]
+"""Whether an index entry matches the query exactly, its score, and the entry."""
 
 
 @dataclass(slots=True)
 class Search:
-    """One search. It reads the candidates of a birth date and the records of a key only once."""
+    """One search. It loads the candidates for a birth date and the records under a key only once."""
 
     tx: Transaction
     known: dict[str, Known] = field(default_factory=dict)
-    """The patients whose records were read, by id."""
+    """The patients whose records have been loaded, by patient ID. Loading candidates adds to this dictionary."""
     _candidates: Candidates = field(init=False)
 
     def __post_init__(self) -> None:
-        """Begin without any unread record."""
+        """Start with no candidates loaded."""
         self._candidates = Candidates(self.tx, self.known, Unread(self.tx))
 
     @property
     def complete_to(self) -> datetime | None:
-        """Return None if all records were covered so far. Otherwise, those that came after this moment may be missing."""
+        """Return None if the search has covered all records. Otherwise, those received after this time may be missing."""
         return self._candidates.unread.complete_to
 
     @property
     def is_complete(self) -> bool:
-        """Return whether all records were covered so far. If not, the patient may be missing from what was found."""
+        """Return whether the search has covered all records. If not, the patient may be missing from the results."""
         return self.complete_to is None
 
     async def under_names(self, names: Sequence[Criteria], animal: Animal | None) -> list[Match]:
-        """Return the persons or animals that fit any of these names, each with its best match."""
-        found: list[Match] = []
+        """Return the people or animals that match any of these names, each once with its best match."""
+        matches: list[Match] = []
         for criteria in names:
-            found += await (self.persons(criteria) if animal is None else self.animals(criteria, animal))
-        best: dict[str, Match] = {}
-        for one in _in_order(found):
-            best.setdefault(one.patient_id, one)
-        return [*best.values()]
+            if animal is None:
+                matches += await self.persons(criteria)
+            else:
+                matches += await self.animals(criteria, animal)
+        best_by_patient: dict[str, Match] = {}
+        for match in _sort_matches(matches):
+            best_by_patient.setdefault(match.patient_id, match)
+        return [*best_by_patient.values()]
 
     async def persons(self, criteria: Criteria) -> list[Match]:
-        """Return the persons who fit, the exact ones first, then the most similar."""
-        wanted, middle = _wanted(criteria), middle_words(criteria.middle_name or "")
-        typed = form_of_names(criteria.last_name, criteria.first_name, wanted.born_on, wanted.gender, wanted.zip)
-        typed = typed._replace(middle=middle, generation=generation_of(criteria.last_name))
-        forms = await self._candidates.around(criteria.last_name, criteria.first_name, wanted.born_on, wanted.zip)
-        if not all(is_exact(wanted, one) for one in forms):
-            await read_counts(self.tx, [typed], self._candidates.counts)
-        verdicts = ((compare(typed, form_of_identity(one), self._candidates.counts), one) for one in forms)
-        scored = [
-            (found.levels[0] != "other" and is_exact(wanted, one), found.stranger, one) for found, one in verdicts
-        ]
-        bits_min = LISTED_BITS - (_MIDDLE_NAME_BITS if middle else 0)
-        await self._candidates.read(
-            one.patient_key for exact, score, one in best_first(scored) if exact or score >= bits_min
-        )
-        people = [(one, _as_searched(one.entries)) for one in self.known.values() if not one.is_animal]
-        spelled = (
-            form for _, written in people for form in written if (form.last, form.first) != (typed.last, typed.first)
-        )
-        await read_counts(self.tx, spelled, self._candidates.counts)
-        found = []
-        for one, written in people:
-            verdict = max(
-                (compare(typed, form, self._candidates.counts) for form in written),
-                key=lambda verdict: (is_exact(wanted, written[verdict.forms[1]]), verdict.stranger, verdict.forms),
-            )
-            identity = written[verdict.forms[1]]
-            if (exact := is_exact(wanted, identity)) or verdict.stranger >= LISTED_BITS:
-                had_zip = not wanted.zip or any(wanted.zip == form.zip for form in written)
-                match = match_of(one, identity, verdict.stranger, is_exact=exact and had_zip and _may_have(middle, one))
-                found.append(replace(match, verdict=verdict))
-        found += await self._merged_with([(score, one) for exact, score, one in scored if exact], found)
-        return _in_order(found)
+        """Return the people who match: the exact matches first, then the most similar."""
+        query = _build_query(criteria)
+        query_variant = _build_query_variant(criteria, query)
+        scored = await self._score_index_entries(criteria, query, query_variant)
 
-    async def _merged_with(self, forms: Sequence[tuple[float, Identity]], found: Sequence[Match]) -> list[Match]:
-        """Return the patients who were merged with these written forms, if those have no fills of their own anymore."""
-        with_fills = {entry.key for one in self.known.values() for entry in one.entries}
-        scores = {(one.patient_key, one.zip): score for score, one in forms if one.patient_key not in with_fills}
-        by_id = {whose: scores[form] for form, whose in (await persons_of(self.tx, scores)).items()}
-        return [
-            match_of(one, identity_in(one.entries[-1].row), by_id[one.decided_id], is_exact=False)
-            for one in self.known.values()
-            if one.decided_id in by_id and not one.is_animal and all(one.patient_id != it.patient_id for it in found)
+        bits_min = LISTED_BITS - _MIDDLE_NAME_BITS if query_variant.middle else LISTED_BITS
+        await self._candidates.read(
+            identity.patient_key for exact, score, identity in best_first(scored) if exact or score >= bits_min
+        )
+
+        matches = await self._match_loaded_people(query, query_variant)
+        matches += await self._find_merge_targets(scored, matches)
+        return _sort_matches(matches)
+
+    async def _score_index_entries(
+        self, criteria: Criteria, query: Wanted, query_variant: Form
+    ) -> list[_ScoredIdentity]:
+        """Look up the candidates in the search index, and score each against the query."""
+        counts = self._candidates.counts
+        identities = await self._candidates.around(criteria.last_name, criteria.first_name, query.born_on, query.zip)
+        if not all(is_exact(query, identity) for identity in identities):
+            await read_counts(self.tx, [query_variant], counts)
+        scored = []
+        for identity in identities:
+            verdict = compare(query_variant, form_of_identity(identity), counts)
+            last_name_level = verdict.levels[0]  # Most candidates fail on this, which saves the slower exact test.
+            exact = last_name_level != "other" and is_exact(query, identity)
+            scored.append((exact, verdict.stranger, identity))
+        return scored
+
+    async def _match_loaded_people(self, query: Wanted, query_variant: Form) -> list[Match]:
+        """Return a match for each loaded person who is exact or scores high enough to be listed."""
+        people = [
+            (patient, _collect_searchable_variants(patient.entries))
+            for patient in self.known.values()
+            if not patient.is_animal
         ]
+        query_names = (query_variant.last, query_variant.first)
+        other_spellings = (
+            variant for _, variants in people for variant in variants if (variant.last, variant.first) != query_names
+        )
+        await read_counts(self.tx, other_spellings, self._candidates.counts)
+
+        matches = []
+        for patient, variants in people:
+            exact, verdict, identity = self._choose_best_variant(query, query_variant, variants)
+            score = verdict.stranger
+            if exact or score >= LISTED_BITS:
+                has_zip = not query.zip or any(query.zip == variant.zip for variant in variants)
+                exact = exact and has_zip and _is_unambiguous_match(query_variant.middle, patient)
+                match = match_of(patient, identity, score, is_exact=exact)
+                matches.append(replace(match, verdict=verdict))
+        return matches
+
+    def _choose_best_variant(
+        self, query: Wanted, query_variant: Form, variants: Mapping[Form, Identity]
+    ) -> tuple[bool, Verdict, Identity]:
+        """Return whether a patient's best name variant is exact, its comparison result, and its index entry."""
+        ranked = []
+        for variant, identity in variants.items():
+            verdict = compare(query_variant, variant, self._candidates.counts)
+            ranked.append((is_exact(query, identity), verdict.stranger, variant, verdict))
+        exact, _score, variant, verdict = max(ranked)  # The variants are distinct, so they break every tie.
+        return exact, verdict, variants[variant]
+
+    async def _find_merge_targets(self, scored: Sequence[_ScoredIdentity], matches: Sequence[Match]) -> list[Match]:
+        """Return the patients who were merged with an exact index entry that no longer has any fills of its own."""
+        keys_with_fills = {entry.key for patient in self.known.values() for entry in patient.entries}
+        scores = {
+            (identity.patient_key, identity.zip): score
+            for exact, score, identity in scored
+            if exact and identity.patient_key not in keys_with_fills
+        }
+        current_ids = await persons_of(self.tx, scores)
+        score_by_id = {patient_id: scores[key_and_zip] for key_and_zip, patient_id in current_ids.items()}
+
+        targets = []
+        for patient in self.known.values():
+            score = score_by_id.get(patient.decided_id)  # This is the patient's ID after administrators' merges.
+            if score is None or patient.is_animal:
+                continue
+            if all(patient.patient_id != match.patient_id for match in matches):
+                newest_entry = patient.entries[-1]
+                targets.append(match_of(patient, identity_in(newest_entry.row), score, is_exact=False))
+        return targets
 
     async def animals(self, owner: Criteria, animal: Animal) -> list[Match]:
-        """Return the animals that fit. A record has the first name and the birth date of the owner or of the animal.
+        """Return the animals that match. Sex and ZIP code exclude none.
 
-        The sex and the ZIP code exclude none.
+        A record may have the first name and birth date of either the owner or the animal, so every combination is tried.
         """
-        days = {day.isoformat() for day in (owner.date_of_birth, animal.date_of_birth) if day}
-        asked = [(name, day) for name in filter(None, (owner.first_name, animal.name)) for day in sorted(days)]
-        wanted = [Wanted(Names.written(owner.last_name, name), day) for name, day in asked]
-        forms = {
-            one
-            for name, day in asked
-            for one in await self._candidates.around(owner.last_name, name, day, animals=True)
-        }
-        scored = [(False, max(animal_points(one, form) for one in wanted), form) for form in forms]
-        await self._candidates.read(one.patient_key for _, score, one in best_first(scored) if score >= POINTS_MIN)
-        found = []
-        for one in (one for one in self.known.values() if one.is_animal):
-            name = one.entries[0].traits.animal
-            exact, score, form = max(
-                (is_exact(each, written), animal_points(each, written), form)
-                for form in identities_in(one.entries)
-                for written in (form, form._replace(first_name=name or form.first_name))
-                for each in wanted
-            )
-            is_named = not animal.name or middle_words(animal.name) == middle_words(name or form.first_name)
-            if exact or score >= POINTS_MIN:
-                found.append(match_of(one, form, score, is_exact=exact and is_named))
-        return _in_order(found)
+        birth_dates = sorted({day.isoformat() for day in (owner.date_of_birth, animal.date_of_birth) if day})
+        first_names = [name for name in (owner.first_name, animal.name) if name]
+        queries = []
+        identities: set[Identity] = set()
+        for first_name in first_names:
+            for born_on in birth_dates:
+                queries.append(Wanted(Names.written(owner.last_name, first_name), born_on))
+                identities |= await self._candidates.around(owner.last_name, first_name, born_on, animals=True)
+
+        scored: list[_ScoredIdentity] = []
+        for identity in identities:
+            best_score = max(animal_points(query, identity) for query in queries)
+            scored.append((False, best_score, identity))
+        await self._candidates.read(
+            identity.patient_key for _, score, identity in best_first(scored) if score >= POINTS_MIN
+        )
+
+        matches = []
+        for patient in self.known.values():
+            if patient.is_animal and (match := _match_animal(patient, queries, animal)):
+                matches.append(match)
+        return _sort_matches(matches)
 
     async def beside(self, people: Collection[str], born_on: Iterable[str] = ()) -> list[Match]:
-        """Return who may be one of these patients under another id (``Hints.beside``)."""
+        """Return the patients who may be one of ``people`` under another patient ID."""
         return await Hints(self._candidates).beside(people, born_on)
 
     async def with_differences(self, listed: Sequence[Match]) -> list[Match]:
-        """Return a list whose persons are compared with each other (``Hints.with_differences``)."""
+        """Return the matches with each person compared with the most similar other person in the list."""
         return await Hints(self._candidates).with_differences(listed)
 
     def all_records_of(self, people: Sequence[str]) -> Sequence[Row] | None:
-        """Return all records of these patients, if this search has read them. A report need not read them again."""
-        if not self.is_complete or any(one not in self.known for one in people):
+        """Return all records of these patient IDs if this search has loaded them, so that a report need not load them again."""
+        if not self.is_complete or any(patient_id not in self.known for patient_id in people):
             return None
-        return [*{one.record: one.row for one in entries_of(people, [*self.known.values()])}.values()]
+        entries = entries_of(people, [*self.known.values()])
+        rows_by_fill_key = {entry.record: entry.row for entry in entries}
+        return [*rows_by_fill_key.values()]
 
     def differ_only_in_sex(self, found: Sequence[Match]) -> bool:
-        """Tell whether two exact matches are the same by the model, and have two keys only because one lacks the sex.
+        """Return whether two exact matches are the same by the model, and have two keys only because one lacks the sex.
 
-        They also have a ZIP code in common, and a street, a phone number or an identity number.
+        They must also share a ZIP code, and a street, a phone number or an identity number.
         """
-        if len(found) != 2 or sum(one.identity.gender in ("F", "M") for one in found) != 1:
+        with_known_sex = [match for match in found if match.identity.gender in ("F", "M")]
+        if len(found) != 2 or len(with_known_sex) != 1:
             return False
-        one, other = (self.known[match.patient_id] for match in found)
-        if any(len(each.patient_id) != KEY_DIGITS or each.is_animal for each in (one, other)):
-            return False
-        verdicts = [compare(form, its, self._candidates.counts) for form in one.forms for its in other.forms]
-        same = [verdict for verdict in verdicts if verdict.likeness == "same"]
-        agreeing = {fact for verdict in same for fact in verdict.agrees}
+        first, second = (self.known[match.patient_id] for match in found)
+        for patient in (first, second):
+            shares_key = len(patient.patient_id) != KEY_DIGITS  # Namesakes have a suffix after the key.
+            if shares_key or patient.is_animal:
+                return False
+        counts = self._candidates.counts
+        verdicts = [compare(variant, other, counts) for variant in first.forms for other in second.forms]
+        same_verdicts = [verdict for verdict in verdicts if verdict.likeness == "same"]
+        agreeing_fields = {name for verdict in same_verdicts for name in verdict.agrees}
         return (
-            all(verdict in same for verdict in verdicts if verdict.is_contradicted)
-            and "ZIP code" in agreeing
-            and not agreeing.isdisjoint({"street", "phone", "identity number"})
+            all(verdict in same_verdicts for verdict in verdicts if verdict.is_contradicted)
+            and "ZIP code" in agreeing_fields
+            and not agreeing_fields.isdisjoint({"street", "phone", "identity number"})
         )
 
     is_one_person = differ_only_in_sex
     """The released name."""
 
 
-def _wanted(criteria: Criteria) -> Wanted:
+def _build_query(criteria: Criteria) -> Wanted:
     names = Names.written(criteria.last_name, criteria.first_name)
     return Wanted(names, criteria.date_of_birth.isoformat(), criteria.gender or "", short_zip(criteria.zip or ""))
 
 
-def _in_order(found: Iterable[Match]) -> list[Match]:
-    return sorted(found, key=lambda one: (not one.is_exact, -one.points, one.middle_name, one.animal_name or ""))
+def _build_query_variant(criteria: Criteria, query: Wanted) -> Form:
+    """Return what the user typed as a name variant that the model can compare."""
+    variant = form_of_names(criteria.last_name, criteria.first_name, query.born_on, query.gender, query.zip)
+    middle = middle_words(criteria.middle_name or "")
+    return variant._replace(middle=middle, generation=generation_of(criteria.last_name))
 
 
-def _as_searched(entries: Iterable[Entry]) -> Mapping[Form, Identity]:
-    """Return the forms of some records without what a user cannot type, each with its entry in the index."""
-    written = {(entry.row[6:11], entry.traits): entry for entry in differing(entries)}
-    return {entry.form._replace(street="", phone=""): identity_in(entry.row, entry.key) for entry in written.values()}
+def _match_animal(patient: Known, queries: Sequence[Wanted], requested: Animal) -> Match | None:
+    """Return an animal's best match with any of the queries, or None if it is too dissimilar to list."""
+    animal_name = patient.entries[0].traits.animal
+    scored = []
+    for identity in identities_in(patient.entries):
+        with_animal_name = identity._replace(first_name=animal_name or identity.first_name)
+        for spelling in (identity, with_animal_name):
+            scored += [(is_exact(query, spelling), animal_points(query, spelling), identity) for query in queries]
+    exact, score, identity = max(scored)
+    if not exact and score < POINTS_MIN:
+        return None
+    recorded_name = animal_name or identity.first_name
+    has_requested_name = not requested.name or middle_words(requested.name) == middle_words(recorded_name)
+    return match_of(patient, identity, score, is_exact=exact and has_requested_name)
 
 
-def _may_have(middle: Sequence[str], one: Known) -> bool:
-    """Tell whether the records are surely those of one person, and this may be that person's middle name."""
-    written = {entry.traits.middle for entry in one.entries} - {()}
-    full = {words for words in written if any(len(word) > 1 for word in words)} or written
-    return not one.is_unclear and (not full or not all(is_other_middle_name(middle, words) for words in full))
+def _sort_matches(matches: Iterable[Match]) -> list[Match]:
+    """Return the exact matches first, and then the others by descending score."""
+    return sorted(
+        matches, key=lambda match: (not match.is_exact, -match.points, match.middle_name, match.animal_name or "")
+    )
+
+
+def _collect_searchable_variants(entries: Iterable[Entry]) -> Mapping[Form, Identity]:
+    """Return each record's name variant and index entry, without street and phone, which a query does not have."""
+    distinct = {}
+    for entry in differing(entries):
+        last_name, first_name, born_on, gender, zip_code, _species = read_fill_patient(entry.row)
+        distinct[last_name, first_name, born_on, gender, zip_code, entry.traits] = entry
+    return {entry.form._replace(street="", phone=""): identity_in(entry.row, entry.key) for entry in distinct.values()}
+
+
+def _is_unambiguous_match(query_middle: Sequence[str], patient: Known) -> bool:
+    """Return whether the records clearly belong to one person, whose middle name does not contradict the query's."""
+    if patient.is_unclear:
+        return False
+    middle_names = {entry.traits.middle for entry in patient.entries} - {()}
+    spelled_out = {words for words in middle_names if any(len(word) > 1 for word in words)}
+    compared = spelled_out or middle_names  # Initials count only if no record spells the name out.
+    return not compared or not all(is_other_middle_name(query_middle, words) for words in compared)
 
 
 async def persons_of(tx: Transaction, forms: Iterable[tuple[str, str]]) -> Mapping[tuple[str, str], str]:
-    """Return the present patient id of each patient key and ZIP code."""
-    ids = {(key, zip_code): key for key, zip_code in forms}
-    shared = await patients.merged_or_told_apart(tx, {key for key, _ in ids}) if ids else set()
-    apart = await patients.told_apart(tx, shared) if shared else {}
-    for key, zip_code in ids:
-        if key in shared:
-            one = key + part_of(key, zip_code) if apart.get(key) else key
-            ids[key, zip_code] = await patients.patient_of(tx, one)
-    return ids
+    """Return the current patient ID for each pair of patient key and ZIP code in ``forms``.
+
+    The ID is the key itself, unless an administrator has merged the key or separated its people.
+    """
+    patient_ids = {(key, zip_code): key for key, zip_code in forms}
+    if not patient_ids:
+        return patient_ids
+    decided_keys = await patients.merged_or_told_apart(tx, {key for key, _ in patient_ids})
+    is_separated = await patients.told_apart(tx, decided_keys) if decided_keys else {}
+    for key, zip_code in patient_ids:
+        if key in decided_keys:
+            id_before_merges = key + part_of(key, zip_code) if is_separated.get(key) else key
+            patient_ids[key, zip_code] = await patients.patient_of(tx, id_before_merges)
+    return patient_ids

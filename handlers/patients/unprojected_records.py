@@ -1,6 +1,7 @@
-"""Read for one request the records of some patients that the projection has not read yet (rule 90).
+"""Load, for one request, the records of some patients that still await projection (rule 90).
 
-An index finds them by birth date. A patient key has one birth date, but does not reveal it.
+The projection is the background job that indexes records by patient key, a hash of the names, birth date and sex. Records that
+it has not reached are called unread, and can only be found by birth date. A key has one birth date, but does not reveal it.
 """
 
 from __future__ import annotations
@@ -28,7 +29,9 @@ class Unread:
     complete_to: datetime | None = None
     """If it is set, records that came after it may be missing."""
     _searched: fills.Searched | None = None
+    """The unread messages that this request searches."""
     _by_day: dict[str, Sequence[Row]] = field(default_factory=dict)
+    """The loaded records, by birth date."""
     _born_on: dict[str, str] = field(default_factory=dict)
     """The birth date of each key that was met."""
     _sought: set[str] = field(default_factory=set)
@@ -49,10 +52,11 @@ class Unread:
 
     async def read(self, days: Iterable[str] = ()) -> bool:
         """Read the records of these birth dates. Return whether that added any."""
-        searched, new = await self._messages(), sorted(set(days) - self._by_day.keys())
-        for day in new:
+        searched = await self._load_unread_messages()
+        new_days = sorted(set(days) - self._by_day.keys())
+        for day in new_days:
             self._by_day[day] = await fills.of_birth_date(self.tx, searched, day, from_on=date.min, to_on=date.max)
-        return any(self._by_day[day] for day in new)
+        return any(self._by_day[day] for day in new_days)
 
     async def read_noted(self, keys: Iterable[str]) -> bool:
         """Read the records of those keys whose birth date is known. Return whether that added any."""
@@ -67,9 +71,9 @@ class Unread:
 
     async def of_sound(self, sound: int) -> Sequence[Written]:
         """Return all patients whose names have this sound, and maybe others."""
-        return await fills.patients_of_sound(self.tx, await self._messages(), sound)
+        return await fills.patients_of_sound(self.tx, await self._load_unread_messages(), sound)
 
-    async def _messages(self) -> fills.Searched:
+    async def _load_unread_messages(self) -> fills.Searched:
         if self._searched is None:
             self._searched = await fills.searched(self.tx)
             self.complete_to = await fills.received_at(self.tx, self._searched.missing)
@@ -77,7 +81,7 @@ class Unread:
 
     async def _find_birth_dates(self, keys: Collection[str]) -> None:
         """Look for keys that have no fill in the projection: among the birth dates at hand, then among all unread patients."""
-        searched = await self._messages()
+        searched = await self._load_unread_messages()
         if not searched.spans:
             return
         for key in keys:
@@ -86,7 +90,8 @@ class Unread:
                     self._born_on[key] = day
         if all(key in self._born_on for key in keys):
             return
-        if (written := await fills.all_patients(self.tx, searched)) is None:
+        unread_patients = await fills.all_patients(self.tx, searched)
+        if unread_patients is None:  # They could not all be listed, so the result may be incomplete.
             self.complete_to = await fills.received_at(self.tx, searched.first)
         else:
-            self.note({patient_key(one): one.born_on for one in map(Person._make, written)})
+            self.note({patient_key(person): person.born_on for person in map(Person._make, unread_patients)})

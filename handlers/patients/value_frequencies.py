@@ -1,6 +1,7 @@
-"""Count how common names, streets and phones are, and read these counts for the model (rule 82).
+"""Count how common names, streets and phones are, and load these counts for the matching model (rule 82).
 
-Only the search for duplicates counts, so storing a record costs nothing. A count never falls.
+A count is the number of patient keys that have a value, and is stored under a hash of the value. A ``Form`` is one variant of a
+patient's details. Only the search for duplicates counts, so storing a record costs nothing extra. A count never decreases.
 """
 
 from __future__ import annotations
@@ -15,14 +16,15 @@ from store.patients import value_counts
 from store.patients.value_counts import Uncounted
 
 _EVERYBODY: Final = ""
+"""The stand-in for a hash under which the total number of patient keys is stored."""
 _HASH_DIGITS: Final = 16
 """Two values with one hash would only share their count."""
 
 
 async def read_counts(tx: Transaction, forms: Iterable[Form], counts: Counts) -> None:
-    """Add what ``counts`` lacks about these forms."""
-    if lacking := {value for form in forms for value in form.values} - counts.keys_with.keys():
-        hashes = {value: _hash(value) for value in lacking}
+    """Load into ``counts`` the frequencies that it lacks for these variants."""
+    if missing := {value for form in forms for value in form.values} - counts.keys_with.keys():
+        hashes = {value: _hash(value) for value in missing}
         stored = await value_counts.among(tx, [_EVERYBODY, *hashes.values()])
         counts.patients = stored.get(_EVERYBODY, 0)
         counts.keys_with |= {value: stored.get(hashed, 0) for value, hashed in hashes.items()}
@@ -30,13 +32,13 @@ async def read_counts(tx: Transaction, forms: Iterable[Form], counts: Counts) ->
 
 async def uncounted_in(tx: Transaction, forms: Iterable[Form]) -> Uncounted:
     """Return the values of these forms that were not counted for their keys yet."""
-    found: dict[tuple[str, str], list[str]] = {}
+    hashes_by_row: dict[tuple[str, str], list[str]] = {}
     for form in forms:
         last, first, *homes = map(_hash, form.values)
-        found.setdefault((form.key, _EVERYBODY), [_EVERYBODY, last, first])
-        found |= {(form.key, home): [home] for home in homes}
-    done = await value_counts.counted(tx, {key for key, _ in found}) if found else set()
-    return {row: hashes for row, hashes in found.items() if row not in done}
+        hashes_by_row.setdefault((form.key, _EVERYBODY), [_EVERYBODY, last, first])
+        hashes_by_row |= {(form.key, home): [home] for home in homes}
+    counted_rows = await value_counts.counted(tx, {key for key, _ in hashes_by_row}) if hashes_by_row else set()
+    return {row: hashes for row, hashes in hashes_by_row.items() if row not in counted_rows}
 
 
 def _hash(value: tuple[str, str]) -> str:
