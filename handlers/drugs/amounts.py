@@ -1,4 +1,8 @@
-"""Read a strength, such as ``7.5 mg/325 mg/15 mL``, into numbers. A text that is understood only in part gives none."""
+"""Parse a strength, such as ``7.5 mg/325 mg/15 mL``, into numbers.
+
+A strength has one mass for each ingredient, and may end in a denominator that they all share. The example has two
+ingredients: 7.5 mg in 15 mL, and 325 mg in 15 mL. A text that is only partly understood gives no result.
+"""
 
 from __future__ import annotations
 
@@ -10,25 +14,39 @@ from typing import Final, NamedTuple
 
 from store.dispensing.drugs import Amount
 
-_IN_MG: Final = MappingProxyType({"mcg": Decimal("0.001"), "mg": Decimal(1), "g": Decimal(1000), "kg": Decimal(10**6)})
-_PER: Final = MappingProxyType(
+_MG_PER_UNIT: Final = MappingProxyType(
+    {"mcg": Decimal("0.001"), "mg": Decimal(1), "g": Decimal(1000), "kg": Decimal(10**6)}
+)
+_DENOMINATORS: Final = MappingProxyType(
     {"": ("each", 1), "mL": ("mL", 1), "g": ("g", 1), "kg": ("g", 1000), "h": ("h", 1), "day": ("h", 24)}
 )
+"""For each unit of a denominator: its standard unit, and how many of those it is. A day is 24 hours."""
 _SPELLINGS: Final = MappingProxyType(
     {"ug": "mcg", "μg": "mcg", "gm": "g", "ml": "mL", "cc": "mL", "hr": "h", "hour": "h", "d": "day"}
 )
-_CHARS_MAX: Final = 200
+_MAX_CHARS: Final = 200
 _NUMBER: Final = r"(?:[0-9]{1,7}(?:\.[0-9]{1,9})?|\.[0-9]{1,9})"
 _MASS: Final = r"(?:mcg|ug|μg|mg|gm|g|kg)"
 _AMOUNT: Final = re.compile(rf"({_NUMBER}) ?({_MASS})?")
 _STRENGTH: Final = re.compile(
+    # One or more masses, of which only the last needs a unit: "5-325 mg".
     rf"(?P<amounts>(?:{_NUMBER} ?{_MASS}? ?[-–/] ?)*?{_NUMBER} ?(?P<unit>{_MASS}))"
-    rf"(?: ?(?:/|per|in) ?(?:(?P<size>{_NUMBER})? ?(?P<of>ml|cc|gm|g|kg|hour|hr|h|day|d)|1|each|tab|tablet|cap|capsule))?"
+    # The optional denominator is a volume, mass or time ("/15 ml"), or a single unit ("per tablet").
+    r"(?: ?(?:/|per|in) ?"
+    rf"(?:(?P<denominator>{_NUMBER})? ?(?P<denominator_unit>ml|cc|gm|g|kg|hour|hr|h|day|d)"
+    r"|1|each|tab|tablet|cap|capsule))?"
 )
 
 
 class Part(NamedTuple):
-    """The strength of one ingredient as a label has it: ``value`` ``unit`` in ``size`` ``of``, such as 5 mg in 5 mL."""
+    """The strength of one ingredient as a label gives it, such as 5 mg in 15 mL.
+
+    Attributes:
+        value: The mass of the ingredient (5).
+        unit: The unit of that mass: ``mcg``, ``mg``, ``g`` or ``kg``.
+        size: The denominator (15).
+        of: The unit of the denominator: ``mL``, ``g``, ``kg``, ``h`` or ``day``. Empty for one tablet or other single unit.
+    """
 
     value: Decimal
     unit: str
@@ -37,48 +55,57 @@ class Part(NamedTuple):
 
     @property
     def measure(self) -> str:
-        """Return all that follows the value, such as ``mg/5 mL``."""
+        """Return everything that follows the value, such as ``mg/5 mL``."""
         size = "" if self.size == 1 else f"{plain(self.size)} "
         return f"{self.unit}/{size}{self.of}" if self.of else self.unit
 
     @property
     def is_hourly(self) -> bool:
-        """Tell whether it is the amount of one hour."""
+        """Return whether this is the amount for one hour."""
         return self.of == "h" and self.size == 1
 
     def amount(self, ingredient: str) -> Amount:
         """Return the milligrams in one unit, milliliter, gram or hour."""
-        per, times = _PER[self.of]
-        return Amount(ingredient, Decimal(plain(self.value * _IN_MG[self.unit] / (self.size * times))), per)
+        standard_unit, multiplier = _DENOMINATORS[self.of]
+        mg = self.value * _MG_PER_UNIT[self.unit] / (self.size * multiplier)
+        return Amount(ingredient, mg=Decimal(plain(mg)), per=standard_unit)
 
 
 def read_strength(text: str) -> list[Part]:
-    """Return one part for each amount in the text, or none if anything in it is not understood."""
-    if len(text) > _CHARS_MAX:
+    """Return the strength of each ingredient in the text, or an empty list if anything in it is not understood."""
+    if len(text) > _MAX_CHARS:
         return []
-    parts = []
-    for piece in re.split(r", |; ?", " ".join(text.casefold().split())):
-        found = _STRENGTH.fullmatch(piece)
-        if found is None:
+    normalized_text = " ".join(text.casefold().split())
+    strengths = []
+    for clause in re.split(r", |; ?", normalized_text):
+        match = _STRENGTH.fullmatch(clause)
+        if match is None:
             return []
-        size, of = Decimal(found["size"] or 1), _spelled(found["of"] or "")
-        for value, unit in _AMOUNT.findall(found["amounts"]):
-            parts.append(Part(Decimal(value), _spelled(unit or found["unit"]), size, of))
-    is_whole = all(part.value and part.size for part in parts) and len({part.of for part in parts}) == 1
-    return parts if is_whole else []
+        denominator = Decimal(match["denominator"] or 1)
+        denominator_unit = _normalize_unit(match["denominator_unit"] or "")
+        for value, own_unit in _AMOUNT.findall(match["amounts"]):
+            mass_unit = _normalize_unit(own_unit or match["unit"])
+            strengths.append(Part(Decimal(value), mass_unit, denominator, denominator_unit))
+    has_zero = any(strength.value == 0 or strength.size == 0 for strength in strengths)
+    denominator_units = {strength.of for strength in strengths}
+    if has_zero or len(denominator_units) != 1:
+        return []
+    return strengths
 
 
-def _spelled(unit: str) -> str:
+def _normalize_unit(unit: str) -> str:
     return _SPELLINGS.get(unit, unit)
 
 
 def plain(number: Decimal) -> str:
-    """Return a number without exponent and without zeros at its end, which are easily misread."""
+    """Format a number without an exponent and without trailing zeros, which are easily misread."""
     return f"{number.normalize():f}"
 
 
 def written(parts: Sequence[tuple[Decimal, str]]) -> str:
-    """Return values and their measures as one strength: ``10/325 mg``, or ``1 mg, 25 mcg``."""
-    if len({measure for _, measure in parts}) == 1:
-        return f"{'/'.join(plain(value) for value, _ in parts)} {parts[0][1]}"
-    return ", ".join(f"{plain(value)} {measure}" for value, measure in parts)
+    """Format pairs of a value and its unit as one strength: ``10/325 mg``, or ``1 mg, 25 mcg``."""
+    units = {unit for _, unit in parts}
+    if len(units) == 1:
+        values = "/".join(plain(value) for value, _ in parts)
+        return f"{values} {units.pop()}"
+    return ", ".join(f"{plain(value)} {unit}" for value, unit in parts)

@@ -1,7 +1,16 @@
-"""Decide what a load does to the table of drugs (rule 44).
+"""Work out and store the changes that loading files makes to the drug table (rule 44).
 
-A correction goes before the directory, and the directory before the examples and the bulk ingredients. A product that leaves
-the directory stays, because patients' histories still name it.
+The table is keyed by NDC (National Drug Code). A full NDC is a package, and without its last ``PACKAGE_DIGITS`` digits it is
+a product. Each entry has a source:
+
+- ``operator``: a correction that an operator loaded. It overrides every other source. The entry that it covers is saved,
+  and applies again when the correction is removed.
+- ``directory``: the FDA's NDC directory. It overrides examples and bulk ingredients.
+- ``earlier``: an old load that did not record its source.
+- ``bulk``: the FDA's list of unfinished drugs, which are ingredients for compounding.
+- ``example``: made-up drugs for trying out the program.
+
+A product that leaves the directory stays in the table, because patients' prescription histories still name it.
 """
 
 from __future__ import annotations
@@ -20,66 +29,80 @@ from store.dispensing.drugs import PACKAGE_DIGITS, Changes, Contents, Drug, Entr
 
 @dataclass(frozen=True, slots=True)
 class Loaded:
-    """How many products and packages a load stored, and what the operator should know about it."""
+    """The result of a load: the ``number`` of products and packages that it stored, and messages for the operator."""
 
     number: int
     remarks: list[Remark]
 
 
 async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool = False) -> Loaded:
-    """Store what the files say in one short transaction. If another load comes in between, compare again."""
+    """Store the contents of the files in one short transaction. If another load comes in between, start over."""
     while True:
-        before, unmonitored = await store.read(drugs.contents), await store.read(drugs.all_unmonitored)
-        table = _Table(before, as_text(now))
-        table.add_examples([drug for drug in files.examples.values() if drug.ndc not in unmonitored])
-        table.add_directory(files)
+        stored_table = await store.read(drugs.contents)
+        stored_unmonitored = await store.read(drugs.all_unmonitored)  # names by NDC
+        draft = _DraftTable(stored_table, as_text(now))
+        draft.add_examples([drug for drug in files.examples.values() if drug.ndc not in stored_unmonitored])
+        draft.add_directory(files)
         if files.bulk:
-            table.add_bulk(files.bulk, finished=unmonitored.keys() | files.unmonitored.keys())
-        table.add_corrections(files.corrections.values())
-        table.check_device_labelers()
+            draft.add_bulk(files.bulk, unmonitored_ndcs=stored_unmonitored.keys() | files.unmonitored.keys())
+        draft.add_corrections(files.corrections.values())
+        draft.check_device_labelers()
+
+        changed_unmonitored = {
+            ndc: name for ndc, name in files.unmonitored.items() if stored_unmonitored.get(ndc) != name
+        }
+        possibly_monitored = (*files.products, *files.unjudged)
         write = partial(
-            _write,
-            changes=drugs.changes_between(before, table.finished()),
-            unmonitored={ndc: name for ndc, name in files.unmonitored.items() if unmonitored.get(ndc) != name},
-            no_longer=[ndc for ndc in (*files.products, *files.unjudged) if ndc in unmonitored],
+            _write_load,
+            changes=drugs.changes_between(stored_table, draft.build_contents()),
+            unmonitored=changed_unmonitored,
+            no_longer_unmonitored=[ndc for ndc in possibly_monitored if ndc in stored_unmonitored],
             now=now,
         )
         if dry_run or await store.write(write):
-            return Loaded(
-                len(table.loaded), [*files.remarks, *(files.bulk.remarks if files.bulk else ()), *table.remarks]
-            )
+            bulk_remarks = files.bulk.remarks if files.bulk else []
+            return Loaded(len(draft.loaded_ndcs), [*files.remarks, *bulk_remarks, *draft.remarks])
 
 
-async def _write(
-    tx: Transaction, *, changes: Changes, unmonitored: Mapping[str, str], no_longer: Collection[str], now: datetime
+async def _write_load(
+    tx: Transaction,
+    *,
+    changes: Changes,
+    unmonitored: Mapping[str, str],
+    no_longer_unmonitored: Collection[str],
+    now: datetime,
 ) -> bool:
+    """Write the changes. Return False, and write nothing, if the table has changed since it was read."""
     if not await drugs.write_changes(tx, changes, now=now):
         return False
-    await drugs.change_unmonitored(tx, unmonitored, no_longer=no_longer)
+    await drugs.change_unmonitored(tx, unmonitored, no_longer=no_longer_unmonitored)
     return True
 
 
 async def take_back(store: Store, ndc: str, *, now: datetime) -> bool:
     """Remove a correction, so that the entry before it applies again. Return whether there was one."""
     while True:
-        before = await store.read(drugs.contents)
-        table = _Table(before, as_text(now))
-        if not table.is_corrected(ndc):
+        stored_table = await store.read(drugs.contents)
+        draft = _DraftTable(stored_table, as_text(now))
+        if not draft.is_corrected(ndc):
             return False
-        table.remove_correction(ndc)
-        changes = drugs.changes_between(before, table.finished())
+        draft.remove_correction(ndc)
+        changes = drugs.changes_between(stored_table, draft.build_contents())
         if await store.write(partial(drugs.write_changes, changes=changes, now=now)):
             return True
 
 
-class _Table:
-    """A copy of the table that is being changed."""
+class _DraftTable:
+    """An in-memory copy of the drug table that is being changed."""
 
-    def __init__(self, before: Contents, loaded_at: str) -> None:
-        self._entries, self._covered = dict(before.entries), dict(before.covered)
-        self._others = dict(before.others)
+    def __init__(self, stored_table: Contents, loaded_at: str) -> None:
+        self._entries = dict(stored_table.entries)
+        # The entries that corrections have replaced.
+        self._covered = dict(stored_table.covered)
+        # Products without an entry: unmonitored bulk ingredients, and those that could not be classified ("unjudged").
+        self._other_products = dict(stored_table.others)
         self._loaded_at = loaded_at
-        self.loaded: set[str] = set()
+        self.loaded_ndcs: set[str] = set()
         self.remarks: list[Remark] = []
 
     def is_corrected(self, ndc: str) -> bool:
@@ -88,66 +111,91 @@ class _Table:
     def add_examples(self, examples: Collection[Drug]) -> None:
         """Add examples where nothing real is known. Some have the NDC of a real product."""
         for drug in examples:
-            there = (self._entries.get(drug.ndc), self._entries.get(drug.ndc[:-PACKAGE_DIGITS]))
-            if all(entry is None or entry.source == "example" for entry in there):
+            own_entry = self._entries.get(drug.ndc)
+            product_entry = self._entries.get(drug.ndc[:-PACKAGE_DIGITS])
+            if all(entry is None or entry.source == "example" for entry in (own_entry, product_entry)):
                 self._entries[drug.ndc] = Entry(drug, "example", self._loaded_at)
-                self.loaded.add(drug.ndc)
+                self.loaded_ndcs.add(drug.ndc)
 
     def add_directory(self, files: DrugFiles) -> None:
+        """Apply the products and packages of the FDA's directory."""
         if files.has_products:
             self._remove_examples()
         for drug in files.products.values():
             self._add_product(drug)
-        for ndc in sorted((self._entries.keys() | self._covered.keys()) & files.unmonitored.keys()):
-            self._unmonitor(ndc, files.unmonitored[ndc])
-        for ndc in self._others.keys() & {*files.products, *files.unmonitored}:
-            del self._others[ndc]
-        self._others |= dict.fromkeys(files.unjudged - files.products.keys(), OtherProduct("", "unjudged"))
+        monitored_ndcs = self._entries.keys() | self._covered.keys()
+        for ndc in sorted(monitored_ndcs & files.unmonitored.keys()):
+            self._stop_monitoring(ndc, files.unmonitored[ndc])
+
+        classified_ndcs = {*files.products, *files.unmonitored}
+        for ndc in self._other_products.keys() & classified_ndcs:
+            del self._other_products[ndc]
+        unclassified_ndcs = files.unjudged - files.products.keys()
+        self._other_products |= dict.fromkeys(unclassified_ndcs, OtherProduct(name="", kind="unjudged"))
+        self._add_packages(files)
+
+    def _add_packages(self, files: DrugFiles) -> None:
+        """Add each package of a monitored, finished product as a copy of that product."""
         for ndc in files.packages:
             product = self._entries.get(ndc[:-PACKAGE_DIGITS])
-            if product is not None and self._source_beneath(product.drug.ndc) not in ("example", "bulk"):
-                # A package is as old as its product: package.txt alone brings no new facts.
-                is_new = product.drug.ndc in files.products or product.source == "directory"
-                source: drugs.Source = "directory" if is_new else "earlier"
-                self._put_beneath(Entry(replace(product.drug, ndc=ndc), source, product.loaded_at))
+            if product is None or self._get_uncorrected_source(product.drug.ndc) in ("example", "bulk"):
+                continue
+            # A package is as old as its product: package.txt alone brings no new facts.
+            is_from_directory = product.drug.ndc in files.products or product.source == "directory"
+            source: drugs.Source = "directory" if is_from_directory else "earlier"
+            self._put_fda_entry(Entry(replace(product.drug, ndc=ndc), source, product.loaded_at))
 
-    def add_bulk(self, bulk: DrugFiles, *, finished: Collection[str]) -> None:
-        """Add unfinished drugs where no finished product has the number. ``finished`` are those that are not monitored."""
+    def add_bulk(self, bulk: DrugFiles, *, unmonitored_ndcs: Collection[str]) -> None:
+        """Add unfinished drugs, unless a finished product has the same NDC.
+
+        ``unmonitored_ndcs`` are the finished products that are not monitored, and therefore have no entry.
+        """
         for ndc in dict.fromkeys((*bulk.products, *bulk.unmonitored, *bulk.unjudged)):
-            source, other = self._source_beneath(ndc), self._others.get(ndc)
-            if ndc in finished or source not in (None, "bulk") or (other and other.kind == "unjudged"):
+            source = self._get_uncorrected_source(ndc)
+            other_product = self._other_products.get(ndc)
+            is_unclassified = other_product is not None and other_product.kind == "unjudged"
+            is_finished_product = ndc in unmonitored_ndcs or source not in (None, "bulk") or is_unclassified
+            if is_finished_product:
                 if ndc in bulk.products and source is None:
                     text = "The directory has a finished product with this number, which counts instead."
-                    self._remark("kept", bulk.products[ndc], text)
+                    self._add_remark("kept", bulk.products[ndc], text)
                 continue
-            self._others.pop(ndc, None)
+            self._other_products.pop(ndc, None)
             if ndc in bulk.products:
-                self._put_beneath(Entry(bulk.products[ndc], "bulk", self._loaded_at))
+                self._put_fda_entry(Entry(bulk.products[ndc], "bulk", self._loaded_at))
             elif ndc in bulk.unmonitored:
-                self._unmonitor(ndc, bulk.unmonitored[ndc])
-                self._others[ndc] = OtherProduct(bulk.unmonitored[ndc], "bulk")
+                name = bulk.unmonitored[ndc]
+                self._stop_monitoring(ndc, name)
+                self._other_products[ndc] = OtherProduct(name, kind="bulk")
 
     def add_corrections(self, corrections: Collection[Drug]) -> None:
+        """Apply an operator's corrections, and save the FDA's entries that they replace."""
         for drug in corrections:
-            if drug.ndc in self._entries and self._entries[drug.ndc].source in ("directory", "earlier", "bulk"):
-                self._covered[drug.ndc] = self._entries[drug.ndc]
+            old_entry = self._entries.get(drug.ndc)
+            if old_entry is not None and old_entry.source in ("directory", "earlier", "bulk"):
+                self._covered[drug.ndc] = old_entry
             self._entries[drug.ndc] = Entry(drug, "operator", self._loaded_at)
-            self.loaded.add(drug.ndc)
-        given = {drug.ndc for drug in corrections}
+            self.loaded_ndcs.add(drug.ndc)
+        corrected_ndcs = {drug.ndc for drug in corrections}
         for ndc, entry in self._entries.items():
-            if ndc[:-PACKAGE_DIGITS] in given and ndc not in given and entry.source == "operator":
-                self._remark("kept", entry.drug, "This package keeps its own correction.")
+            if ndc[:-PACKAGE_DIGITS] in corrected_ndcs and ndc not in corrected_ndcs and entry.source == "operator":
+                self._add_remark("kept", entry.drug, "This package keeps its own correction.")
 
     def check_device_labelers(self) -> None:
-        """Name each labeler of devices that has a monitored product, because its other products are then unknown."""
-        named = set()
+        """Warn about each labeler (company) of diabetes supplies that also has a monitored product.
+
+        Its unlisted products can no longer be assumed to be supplies, so they become unknown.
+        """
+        reported_labelers = set()
         for ndc, entry in (*self._entries.items(), *self._covered.items()):
-            labeler = drugs.labeler_of(ndc if len(ndc) >= NDC_DIGITS else ndc + "0" * PACKAGE_DIGITS)
-            is_new = labeler not in named and drugs.is_device_labeler(self._entries, labeler)
-            if is_new and drugs.rules_out_devices(entry.source, entry.drug.schedule):
-                named.add(labeler)
+            package_ndc = ndc if len(ndc) >= NDC_DIGITS else ndc + "0" * PACKAGE_DIGITS
+            labeler = drugs.labeler_of(package_ndc)
+            if labeler in reported_labelers or not drugs.is_device_labeler(self._entries, labeler):
+                continue
+            if drugs.rules_out_devices(entry.source, entry.drug.schedule):
+                reported_labelers.add(labeler)
                 text = f"It is monitored, so the labeler {labeler} does not count as one of diabetes supplies."
-                self._remark("doubtful", entry.drug, text)
+                self._add_remark("doubtful", entry.drug, text)
 
     def remove_correction(self, ndc: str) -> None:
         if ndc in self._covered:
@@ -155,55 +203,67 @@ class _Table:
         else:
             del self._entries[ndc]
 
-    def finished(self) -> Contents:
-        """Return the table, in which each package of the directory is a true copy of a product."""
+    def build_contents(self) -> Contents:
+        """Return the final table, in which each package of the directory is an exact copy of its product."""
         entries = {}
         for ndc, entry in self._entries.items():
-            is_copy = entry.source in ("directory", "earlier") and len(ndc) >= NDC_DIGITS
-            if not is_copy or ndc[:-PACKAGE_DIGITS] in self._entries:
-                entries[ndc] = entry._replace(drug=in_force(self._entries, ndc) or entry.drug)
-        return Contents(entries, self._covered, others=self._others)
+            is_directory_package = entry.source in ("directory", "earlier") and len(ndc) >= NDC_DIGITS
+            if is_directory_package and ndc[:-PACKAGE_DIGITS] not in self._entries:
+                continue  # its product is gone
+            effective_drug = in_force(self._entries, ndc) or entry.drug
+            entries[ndc] = entry._replace(drug=effective_drug)
+        return Contents(entries, self._covered, others=self._other_products)
 
-    def _source_beneath(self, ndc: str) -> drugs.Source | None:
+    def _get_uncorrected_source(self, ndc: str) -> drugs.Source | None:
         """Return the source of the entry that would apply without a correction."""
-        entry = (self._covered if self.is_corrected(ndc) else self._entries).get(ndc)
+        entries = self._covered if self.is_corrected(ndc) else self._entries
+        entry = entries.get(ndc)
         return entry.source if entry else None
 
     def _remove_examples(self) -> None:
         self._entries = {ndc: entry for ndc, entry in self._entries.items() if entry.source != "example"}
-        self.loaded &= self._entries.keys()
+        self.loaded_ndcs &= self._entries.keys()
 
     def _add_product(self, drug: Drug) -> None:
-        old = self._entries.get(drug.ndc)
-        if old is not None and old.source == "operator":
-            self._remark("kept", old.drug, f"Your correction stays. The directory says: {described(drug)}.")
-        elif old is not None and old.source == "earlier" and old.drug.name.casefold() != drug.name.casefold():
-            self._remark("replaced", drug, f"The entry was {described(old.drug)}. Load it again if it was yours.")
-        elif old is not None and old.drug.composition.strength and not drug.composition.ingredient:
-            self._remark("kept", old.drug, "The entry stays, because the directory no longer says what it contains.")
-            drug = old.drug
-        self._put_beneath(Entry(drug, "directory", self._loaded_at))
+        """Add a product of the directory, and tell the operator if it conflicts with the existing entry."""
+        old_entry = self._entries.get(drug.ndc)
+        if old_entry is not None:
+            old_drug = old_entry.drug
+            if old_entry.source == "operator":
+                self._add_remark("kept", old_drug, f"Your correction stays. The directory says: {described(drug)}.")
+            elif old_entry.source == "earlier" and old_drug.name.casefold() != drug.name.casefold():
+                text = f"The entry was {described(old_drug)}. Load it again if it was yours."
+                self._add_remark("replaced", drug, text)
+            elif old_drug.composition.strength and not drug.composition.ingredient:
+                text = "The entry stays, because the directory no longer says what it contains."
+                self._add_remark("kept", old_drug, text)
+                drug = old_drug
+        self._put_fda_entry(Entry(drug, "directory", self._loaded_at))
 
-    def _put_beneath(self, entry: Entry) -> None:
-        """Store an entry of the FDA, beneath a correction if there is one."""
+    def _put_fda_entry(self, entry: Entry) -> None:
+        """Store an entry from the FDA. If there is a correction, that stays in effect and covers the entry."""
         ndc = entry.drug.ndc
-        (self._covered if self.is_corrected(ndc) else self._entries)[ndc] = entry
-        self.loaded.add(ndc)
+        if self.is_corrected(ndc):
+            self._covered[ndc] = entry
+        else:
+            self._entries[ndc] = entry
+        self.loaded_ndcs.add(ndc)
 
-    def _unmonitor(self, ndc: str, name: str) -> None:
+    def _stop_monitoring(self, ndc: str, name: str) -> None:
+        """Remove a product that the FDA now lists without a monitored substance, or keep it as a correction if in doubt."""
         self._covered.pop(ndc, None)
-        old = self._entries.get(ndc)
-        if old is None:
+        old_entry = self._entries.get(ndc)
+        if old_entry is None:
             return
-        if old.source != "operator" and not old.drug.schedule and old.drug.name == name:
+        old_drug = old_entry.drug
+        if old_entry.source != "operator" and not old_drug.schedule and old_drug.name == name:
             del self._entries[ndc]
-            self._remark(
-                "corrected", old.drug, "It is no longer monitored: the directory lists no such substance in it."
-            )
+            text = "It is no longer monitored: the directory lists no such substance in it."
+            self._add_remark("corrected", old_drug, text)
         else:  # the directory may have lost the schedule, so a person decides
-            self._entries[ndc] = old._replace(source="operator")
+            self._entries[ndc] = old_entry._replace(source="operator")
             text = "It stays, as a correction. The directory lists no monitored substance in it."
-            self._remark("kept", old.drug, text)
+            self._add_remark("kept", old_drug, text)
 
-    def _remark(self, kind: str, drug: Drug, text: str) -> None:
+    def _add_remark(self, kind: str, drug: Drug, text: str) -> None:
         self.remarks.append(Remark(kind, drug.ndc, drug.name, drug.schedule, text))

@@ -1,4 +1,7 @@
-"""Tell from a dosage form how a drug is taken, how it is released, and in which unit it is counted."""
+"""Infer from a dosage form how a drug is taken, how it is released, and in which unit it is counted.
+
+A dosage form is free text, such as ``ER tablet`` or ``oral solution``. The route is the way into the body.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +9,11 @@ from typing import Final
 
 from handlers.drugs.substances import words_of
 
-_SOLID: Final = frozenset(
+_SOLID_WORDS: Final = frozenset(
     "cap caplet caplets caps capsule capsules film lozenge odt pill softgel suppository tab tablet tablets tabs troche".split()
 )
-_LIQUID: Final = frozenset("concentrate drops elixir liquid soln solution susp suspension syrup tincture".split())
-_ROUTES: Final = tuple(
+_LIQUID_WORDS: Final = frozenset("concentrate drops elixir liquid soln solution susp suspension syrup tincture".split())
+_WORDS_BY_ROUTE: Final = tuple(
     (route, frozenset(words.split()))
     for route, words in (
         (
@@ -26,30 +29,38 @@ _ROUTES: Final = tuple(
         ("oral", "oral"),
     )
 )
-_EXTENDED: Final = frozenset("cd contin cr er extended la oxycontin sr sustained xl xr".split())
+"""The first route with a matching word applies."""
+_EXTENDED_WORDS: Final = frozenset("cd contin cr er extended la oxycontin sr sustained xl xr".split())
 
 
 def route_of(form: str, routes: str = "") -> str:
-    """Return the route that a form and the FDA's routes name, or an empty text. A tablet or liquid is oral unless they differ."""
+    """Return the route of a product, or an empty string if it is unknown.
+
+    ``routes`` is the text of the FDA's route column, if there is one. A tablet or liquid is oral unless a route is named.
+    """
     words = set(words_of(f"{form} {routes}"))
-    if route := next((route for route, names in _ROUTES if words & names), ""):
-        return route
+    for route, route_words in _WORDS_BY_ROUTE:
+        if words & route_words:
+            return route
     if routes.strip():
         return "other"
-    if words & (_SOLID - {"film"} | _LIQUID):
+    swallowed_forms = (_SOLID_WORDS - {"film"}) | _LIQUID_WORDS
+    if words & swallowed_forms:
         return "oral"
     return "transmucosal" if "film" in words else ""
 
 
 def says_extended(form: str, name: str) -> bool:
-    """Tell whether the form or the name of a product says that its release is extended. In a syrup's name, CD is codeine."""
-    words = words_of(form if counted_in(form) == "mL" else f"{form} {name}")
-    return not _EXTENDED.isdisjoint(words) or {"controlled", "release"} <= set(words)
+    """Return whether the form or the name of a product indicates extended release."""
+    is_liquid = counted_in(form) == "mL"
+    # A liquid's name is ignored: in the name of a syrup, CD stands for codeine.
+    words = set(words_of(form if is_liquid else f"{form} {name}"))
+    return not _EXTENDED_WORDS.isdisjoint(words) or words.issuperset({"controlled", "release"})
 
 
 def counted_in(form: str) -> str:
-    """Return ``each`` or ``mL``, or an empty text if the form does not tell."""
+    """Return the unit in which a form is counted: ``each``, ``mL``, or an empty string if the form does not determine it."""
     words = set(words_of(form))
-    if words & _SOLID or route_of(form) == "transdermal":
+    if words & _SOLID_WORDS or route_of(form) == "transdermal":
         return "" if words & {"gel", "solution"} else "each"
-    return "mL" if words & _LIQUID else ""
+    return "mL" if words & _LIQUID_WORDS else ""

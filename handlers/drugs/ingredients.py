@@ -1,4 +1,9 @@
-"""Say in plain words what is in a drug, and how many morphine milligram equivalents one unit of it has (rule 29)."""
+"""Parse and normalize a drug's ingredients, and look up its morphine milligram equivalents (MME) per unit (rule 29).
+
+A composition is a drug's ingredients, strength and dosage form as text: ``hydrocodone/acetaminophen``, ``10/325 mg``,
+``tablet``. Ingredients are named without their salt, so hydrocodone bitartrate is hydrocodone. MME put all opioids on one
+scale: the milligrams of oral morphine that have the same effect.
+"""
 
 from __future__ import annotations
 
@@ -20,126 +25,179 @@ _SALTS: Final = frozenset(
     "hydrochloride maleate mesylate monohydrate napsylate phosphate potassium saccharate sodium succinate sulfate "
     "tartrate hcl hbr sulphate".split()
 )
-_ADDED: Final = ("acetaminophen", "aspirin", "caffeine", "ibuprofen", "naloxone")
-"""These stand behind the drug that is monitored, as on the label: hydrocodone/acetaminophen."""
-_SHORT_NAMES: Final = MappingProxyType({"apap": "acetaminophen", "asa": "aspirin"})
-_UNNAMED_MG_LEAST: Final = Decimal(200)
-"""``oxycodone``, ``5-325 mg``: so large a second amount is that of a pain reliever whose name was left out."""
+_SECONDARY_INGREDIENTS: Final = ("acetaminophen", "aspirin", "caffeine", "ibuprofen", "naloxone")
+"""These come after the monitored drug, as on the label: hydrocodone/acetaminophen."""
+_ABBREVIATIONS: Final = MappingProxyType({"apap": "acetaminophen", "asa": "aspirin"})
+_UNNAMED_MIN_MG: Final = Decimal(200)
+_UNNAMED_MIN_RATIO: Final = 5
+"""In ``oxycodone``, ``5-325 mg``, a second amount that reaches both minimums is a pain reliever whose name was left out."""
+_STRICT_SEPARATORS: Final = r"[/;]"
+_LOOSE_SEPARATORS: Final = r"[,+&]|\b(?:and|with)\b|(?<=[a-z]{3})-(?!like)(?=[a-z]{3})"
+"""Punctuation, "and", "with", or a hyphen between two words (but not that of "insulin-like")."""
+_MG_PER_G: Final = 1000
+_MCG_PER_MG: Final = 1000
 
 
 @cache
 def factor_tables() -> Mapping[str, Any]:
-    """Return all of ``mme.toml``."""
-    return MappingProxyType(tomllib.loads(resources.files("handlers.drugs").joinpath("mme.toml").read_text("utf-8")))
+    """Return all of ``mme.toml``: the factors of the CDC's guideline, and tables of additional factors by route."""
+    text = resources.files("handlers.drugs").joinpath("mme.toml").read_text("utf-8")
+    return MappingProxyType(tomllib.loads(text))
 
 
 @cache
 def factors() -> Mapping[str, Decimal]:
-    """Return the morphine milligram equivalents of one milligram of each ingredient in the CDC's guideline (``mme.toml``)."""
-    return MappingProxyType({name: Decimal(one) for name, one in factor_tables().items() if isinstance(one, str)})
+    """Return the MME of one milligram of each ingredient in the CDC's guideline: the top-level values of ``mme.toml``."""
+    top_level = {name: Decimal(value) for name, value in factor_tables().items() if isinstance(value, str)}
+    return MappingProxyType(top_level)
 
 
 def read_composition(substances: str, amounts: str, units: str, dosage_form: str) -> Composition:
-    """Return the composition as the FDA's ``product.txt`` has it: ``ACETAMINOPHEN; HYDROCODONE BITARTRATE``, ``325; 10``."""
-    names = [_without_salt(name) for name in substances.lower().split(";") if name.strip()]
-    values, measures = ([part.strip() for part in text.split(";")] for text in (amounts, units))
-    form = _form(dosage_form)
-    if len({len(names), len(values), len(measures)}) > 1 or not all(map(_is_number, values)):
-        return Composition("/".join(sorted(dict.fromkeys(names), key=_place)), "", form)
-    parts = _summed(names, [(Decimal(value), _measure(unit)) for value, unit in zip(values, measures, strict=True)])
-    ordered = sorted(parts, key=_place)
-    return Composition("/".join(ordered), written([parts[name] for name in ordered]) if parts else "", form)
+    """Return the composition for four cells of the FDA's ``product.txt``.
+
+    The first three are parallel lists: ``ACETAMINOPHEN; HYDROCODONE BITARTRATE``, ``325; 10`` and ``mg/1; mg/1``. If they do
+    not line up, the strength is left empty.
+    """
+    names = [_strip_salt(name) for name in substances.lower().split(";") if name.strip()]
+    values = [value.strip() for value in amounts.split(";")]
+    unit_names = [unit.strip() for unit in units.split(";")]
+    form = _normalize_form(dosage_form)
+    is_aligned = len(names) == len(values) == len(unit_names)
+    if not is_aligned or not all(map(_is_number, values)):
+        ordered_names = sorted(set(names), key=_rank_for_label)
+        return Composition("/".join(ordered_names), "", form)
+    strengths = [(Decimal(value), _normalize_unit(unit)) for value, unit in zip(values, unit_names, strict=True)]
+    totals = _sum_salts(names, strengths)
+    ordered_names = sorted(totals, key=_rank_for_label)
+    strength_text = written([totals[name] for name in ordered_names])
+    return Composition("/".join(ordered_names), strength_text, form)
 
 
-def _summed(names: Sequence[str], parts: Sequence[tuple[Decimal, str]]) -> dict[str, tuple[Decimal, str]]:
-    """Add up the salts of one ingredient."""
-    found: dict[str, tuple[Decimal, str]] = {}
-    for name, (value, measure) in zip(_as_on_label(names), parts, strict=True):
-        before, same = found.get(name, (Decimal(0), measure))
-        found[name] = before + value, measure if measure == same else f"{same} and {measure}"
-    return found
+def _sum_salts(names: Sequence[str], strengths: Sequence[tuple[Decimal, str]]) -> dict[str, tuple[Decimal, str]]:
+    """Return the total value and the unit of each ingredient, adding up its salts."""
+    totals: dict[str, tuple[Decimal, str]] = {}
+    for name, (value, unit) in zip(_merge_amphetamines(names), strengths, strict=True):
+        previous_value, previous_unit = totals.get(name, (Decimal(0), unit))
+        total_unit = unit if unit == previous_unit else f"{previous_unit} and {unit}"
+        totals[name] = (previous_value + value, total_unit)
+    return totals
 
 
-def _as_on_label(names: Sequence[str]) -> list[str]:
-    """Beside amphetamine, dextroamphetamine counts as amphetamine: the label names the sum of the four salts."""
+def _merge_amphetamines(names: Sequence[str]) -> list[str]:
+    """Rename dextroamphetamine to amphetamine if both are present, because the label gives the sum of the four salts."""
     return ["amphetamine" if name == "dextroamphetamine" and "amphetamine" in names else name for name in names]
 
 
 def read_names(ingredient: str) -> list[str]:
     """Return the ingredients in a text such as ``Hydrocodone Bitartrate and APAP``, in their order and without salts."""
     text = ingredient.lower()
-    between = r"[/;]" if "/" in text or ";" in text else r"[,+&]|\b(?:and|with)\b|(?<=[a-z]{3})-(?!like)(?=[a-z]{3})"
-    names = [_without_salt(name) for name in re.split(between, text) if name.strip()]
-    return [_SHORT_NAMES.get(name, name) for name in names]
+    separators = _STRICT_SEPARATORS if "/" in text or ";" in text else _LOOSE_SEPARATORS
+    names = [_strip_salt(name) for name in re.split(separators, text) if name.strip()]
+    return [_ABBREVIATIONS.get(name, name) for name in names]
 
 
 def read_parts(ingredient: str, strength: str) -> dict[str, Part]:
-    """Return the strength of each ingredient, the monitored ones first. Return nothing unless all of it is understood."""
-    names, parts = read_names(ingredient), read_strength(strength)
-    if not names or not parts or any(len(substances_in(name)) > 1 for name in names):
+    """Pair each ingredient with its strength, the monitored ones first. Return nothing unless all of it is understood.
+
+    For example, ``APAP/codeine`` and ``300/30 mg`` give 30 mg for codeine and 300 mg for acetaminophen.
+    """
+    names = read_names(ingredient)
+    strengths = read_strength(strength)
+    if not names or not strengths:
         return {}
-    if len(parts) == 1:  # it is that of the first ingredient, if no other one is scheduled
-        first, *others = dict.fromkeys(_as_on_label(names))
-        is_clear = not others or not any(one.schedule for name in others for one in substances_in(name))
-        return {first: parts[0]} if is_clear else {}
-    if len(names) == 1 and len(parts) == 2:
-        own, added = (part.value * (1000 if part.unit == "g" else 1) for part in parts)
-        is_clear = parts[1].unit == "mg" and added >= max(_UNNAMED_MG_LEAST, 5 * own)
-        return {names[0]: parts[0]} if is_clear else {}
-    if len(names) != len(parts):
+    if any(len(substances_in(name)) > 1 for name in names):
+        return {}  # two substances were not separated
+    if len(strengths) == 1:
+        return _pair_single_strength(names, strengths[0])
+    if len(names) == 1 and len(strengths) == 2:
+        own_strength, second_strength = strengths
+        return {names[0]: own_strength} if _is_unnamed_pain_reliever(own_strength, second_strength) else {}
+    if len(names) != len(strengths):
         return {}
-    found: dict[str, Part] = {}
-    for name, part in zip(_as_on_label(names), parts, strict=True):
-        before = found.get(name, part._replace(value=Decimal(0)))
-        if before.measure != part.measure:
+    return _pair_in_order(names, strengths)
+
+
+def _pair_single_strength(names: Sequence[str], strength: Part) -> dict[str, Part]:
+    """Give the only strength to the first ingredient, unless another ingredient is scheduled (controlled by the DEA)."""
+    first_name, *other_names = dict.fromkeys(_merge_amphetamines(names))
+    for name in other_names:
+        if any(substance.schedule for substance in substances_in(name)):
             return {}
-        found[name] = part._replace(value=before.value + part.value)
-    return {name: found[name] for name in sorted(found, key=_rank)}
+    return {first_name: strength}
 
 
-def _without_salt(name: str) -> str:
-    first, *rest = name.split()
-    if first in _SALTS:  # sodium citrate
-        return " ".join([first, *rest])
-    return " ".join([first, *(word for word in rest if word.strip(",.") not in _SALTS)])
+def _is_unnamed_pain_reliever(own_strength: Part, second_strength: Part) -> bool:
+    """Return whether the second of two strengths is so large that it must be that of a pain reliever."""
+    own_value = own_strength.value
+    if own_strength.unit == "g":
+        own_value *= _MG_PER_G
+    minimum_mg = max(_UNNAMED_MIN_MG, _UNNAMED_MIN_RATIO * own_value)
+    return second_strength.unit == "mg" and second_strength.value >= minimum_mg
 
 
-def _rank(ingredient: str) -> tuple[bool, bool]:
-    found = substances_in(ingredient)
-    return not any(one.drug_class == "opioid" for one in found), not any(one.schedule for one in found)
+def _pair_in_order(names: Sequence[str], strengths: Sequence[Part]) -> dict[str, Part]:
+    """Pair names and strengths by position, adding up the salts of one ingredient. Return nothing if their units differ."""
+    totals: dict[str, Part] = {}
+    for name, strength in zip(_merge_amphetamines(names), strengths, strict=True):
+        previous = totals.get(name, strength._replace(value=Decimal(0)))
+        if previous.measure != strength.measure:  # the whole unit, such as "mg/5 mL"
+            return {}
+        totals[name] = strength._replace(value=previous.value + strength.value)
+    return {name: totals[name] for name in sorted(totals, key=_rank_by_control)}
 
 
-def _place(ingredient: str) -> tuple[tuple[bool, bool], bool, str]:
-    return _rank(ingredient), ingredient in _ADDED, ingredient
+def _strip_salt(name: str) -> str:
+    first_word, *other_words = name.split()
+    if first_word not in _SALTS:  # in "sodium citrate", the salt is the ingredient itself
+        other_words = [word for word in other_words if word.strip(",.") not in _SALTS]
+    return " ".join([first_word, *other_words])
+
+
+def _rank_by_control(ingredient: str) -> tuple[bool, bool]:
+    """Return a sort key that puts opioids first, and then other scheduled substances."""
+    substances = substances_in(ingredient)
+    is_opioid = any(substance.drug_class == "opioid" for substance in substances)
+    is_scheduled = any(substance.schedule for substance in substances)
+    return not is_opioid, not is_scheduled
+
+
+def _rank_for_label(ingredient: str) -> tuple[tuple[bool, bool], bool, str]:
+    """Return a sort key that puts controlled ingredients first and secondary ones last, and is otherwise alphabetical."""
+    return _rank_by_control(ingredient), ingredient in _SECONDARY_INGREDIENTS, ingredient
 
 
 def _is_number(text: str) -> bool:
     return re.fullmatch(r"[0-9]*\.?[0-9]+", text) is not None
 
 
-def _measure(unit: str) -> str:
+def _normalize_unit(unit: str) -> str:
     """Return a unit without short forms that are easily misread: mg/1 is mg, ug/h is mcg/h, mg/5mL is mg/5 mL."""
     unit = re.sub(r"^ug", "mcg", unit).removesuffix("/1")
     unit = re.sub(r"^(\[iU\]|\[USP'U\]|U\b)", "units", unit).replace("/.", "/0.")
     return re.sub(r"/([0-9.]+)(?=[A-Za-z])", r"/\1 ", unit)
 
 
-def _form(dosage_form: str) -> str:
-    kind, _, rest = dosage_form.lower().partition(",")
-    return f"ER {kind}" if "extended release" in rest and kind != "patch" else kind.strip()
+def _normalize_form(dosage_form: str) -> str:
+    """Shorten one of the FDA's dosage forms: ``TABLET, FILM COATED, EXTENDED RELEASE`` is ``ER tablet``."""
+    base_form, _, qualifiers = dosage_form.lower().partition(",")
+    if "extended release" in qualifiers and base_form != "patch":
+        return f"ER {base_form}"
+    return base_form.strip()
 
 
 @lru_cache(maxsize=20_000)
 def mme_of_unit(ingredient: str, strength: str) -> Decimal | None:
-    """Return the morphine milligram equivalents of one tablet, milliliter or patch. None: ingredient or strength are unknown.
+    """Return the MME of one tablet, milliliter or patch, or None if the ingredient or the strength is unknown.
 
-    This knows neither route nor form. ``handlers.drugs.doses.daily_dose`` does.
+    This ignores the route and the form. ``handlers.drugs.doses.daily_dose`` takes them into account.
     """
-    for name, part in read_parts(ingredient, strength).items():
-        _, mg, per = part.amount(name)
-        if per == "h":  # a patch; its factor is for a microgram an hour
+    for name, label_strength in read_parts(ingredient, strength).items():
+        _, mg, per_unit = label_strength.amount(name)
+        if per_unit == "h":  # a patch, whose factor is for one microgram an hour
             factor = factors().get(f"{name}_patch")
-            return None if factor is None or not part.is_hourly else mg * 1000 * factor
+            if factor is None or not label_strength.is_hourly:
+                return None
+            return mg * _MCG_PER_MG * factor
         if name in factors():
             return mg * factors()[name]
     return None

@@ -1,4 +1,8 @@
-"""Read strengths of opioids from a CSV, and give them to the monitored drugs (rule 29)."""
+"""Read the strengths of opioids from a CSV, and apply them to the monitored drugs (rule 29).
+
+An NDC (National Drug Code) identifies a package. Without its last ``PACKAGE_DIGITS`` digits it identifies the product, and a
+row may give either. A composition is a drug's ingredient, strength and dosage form, as text.
+"""
 
 from __future__ import annotations
 
@@ -18,64 +22,90 @@ from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 
 COLUMNS: Final = ("ndc", "ingredient", "strength")
 STRENGTHS: Final = Layout("a table of strengths", COLUMNS)
-_LEAST, _MOST = Decimal("0.000001"), Decimal(1_000_000)
+_MIN_STRENGTH: Final = Decimal("0.000001")
+_MAX_STRENGTH: Final = Decimal(1_000_000)
 
 
 def strengths_of(table: Table, *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:
     """Return the composition of each NDC in a table with the layout ``STRENGTHS``."""
-    return dict(_entry(row, table.width, ndc_digits) for row in table)
+    return dict(_parse_row(row, table.width, ndc_digits) for row in table)
 
 
 def with_strengths(known: Mapping[str, Drug], strengths: Mapping[str, Composition]) -> tuple[list[Drug], list[str]]:
-    """Return the drugs with their new strengths, and the NDCs that fit no drug. A package goes before its product."""
+    """Return the drugs that get a new strength, and the NDCs that match no drug.
+
+    ``known`` has the monitored drugs by NDC. A package's strength takes precedence over its product's.
+    """
     drugs = dict(known)
     for ndc in strengths.keys() - known.keys():
-        if product := known.get(ndc[:-PACKAGE_DIGITS]):
-            drugs[ndc] = replace(product, ndc=ndc)
-    fitting = {*drugs, *(ndc[:-PACKAGE_DIGITS] for ndc in drugs)}
-    changed = []
-    for ndc, drug in drugs.items():
         product = known.get(ndc[:-PACKAGE_DIGITS])
-        has_its_own = product is not None and drug.composition.strength not in ("", product.composition.strength)
-        new = strengths.get(ndc) or (None if has_its_own else strengths.get(ndc[:-PACKAGE_DIGITS]))
-        if new is not None:
-            changed.append(completed(replace(drug, composition=_merged(drug.composition, new), amounts=None)))
-    return changed, sorted(strengths.keys() - fitting)
+        if product is not None:  # the package needs an entry of its own, to hold its strength
+            drugs[ndc] = replace(product, ndc=ndc)
+
+    changed_drugs = []
+    for ndc, drug in drugs.items():
+        product_ndc = ndc[:-PACKAGE_DIGITS]
+        new_composition = strengths.get(ndc)
+        if new_composition is None and not _has_own_strength(drug, known.get(product_ndc)):
+            new_composition = strengths.get(product_ndc)
+        if new_composition is not None:
+            composition = _merge_compositions(drug.composition, new_composition)
+            # Without ``amounts``, the strength as numbers, everything that depends on the composition is derived again.
+            changed_drugs.append(completed(replace(drug, composition=composition, amounts=None)))
+
+    product_ndcs = {ndc[:-PACKAGE_DIGITS] for ndc in drugs}
+    unmatched_ndcs = strengths.keys() - drugs.keys() - product_ndcs
+    return changed_drugs, sorted(unmatched_ndcs)
 
 
-def _merged(old: Composition, new: Composition) -> Composition:
-    """Keep the words of the label, such as ``10/325 mg``, if they mean the same amount of the same opioid."""
-    is_same = old.ingredient.partition("/")[0] == new.ingredient and (
-        mme_of_unit(old.ingredient, old.strength) == mme_of_unit(new.ingredient, new.strength)
-    )
-    per = "/mL" if counted_in(old.form) == "mL" and new.strength.endswith("mg") else ""
-    return old if is_same else Composition(new.ingredient, new.strength + per, old.form)
+def _has_own_strength(package: Drug, product: Drug | None) -> bool:
+    """Return whether a package has a strength that differs from its product's."""
+    return product is not None and package.composition.strength not in ("", product.composition.strength)
 
 
-def _entry(row: Row, columns: int, ndc_digits: int) -> tuple[str, Composition]:
-    line, (typed_ndc, ingredient, strength), is_whole = row
-    if not is_whole:
-        raise _fault(line, "columns", f"must have {columns} columns, and end with a line break")
-    ndc, ingredient = entry_digits(typed_ndc, ndc_digits), "_".join(ingredient.lower().split())
+def _merge_compositions(old: Composition, new: Composition) -> Composition:
+    """Return the new composition, but keep the label's wording (``10/325 mg``) if it means the same amount of the same opioid."""
+    old_opioid, _, _ = old.ingredient.partition("/")
+    if old_opioid == new.ingredient:
+        old_mme = mme_of_unit(old.ingredient, old.strength)  # morphine milligram equivalents
+        new_mme = mme_of_unit(new.ingredient, new.strength)
+        if old_mme == new_mme:
+            return old
+    strength = new.strength
+    if counted_in(old.form) == "mL" and strength.endswith("mg"):
+        strength += "/mL"
+    return Composition(new.ingredient, strength, old.form)
+
+
+def _parse_row(row: Row, column_count: int, ndc_digits: int) -> tuple[str, Composition]:
+    """Return the NDC and the composition in one row of the CSV, or raise ``Invalid``."""
+    line, (ndc_text, ingredient_text, strength_text), is_complete = row
+    if not is_complete:
+        raise _build_error(line, "columns", f"must have {column_count} columns, and end with a line break")
+    ndc = entry_digits(ndc_text, ndc_digits)
     if ndc is None:
         text = f"must have {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of a product"
-        raise _fault(line, "ndc", f"{text}; write hyphens, so that a spreadsheet keeps the zeros")
-    if ingredient not in factors():
-        raise _fault(line, "ingredient", f"must be one of {', '.join(sorted(factors()))}")
-    amount = _amount(strength)
-    if amount is None:
-        raise _fault(line, "strength", f"must be a number from {_LEAST} to {_MOST}")
-    opioid = ingredient.removesuffix("_patch")
-    return ndc, Composition(opioid, f"{amount:f} {'mg' if opioid == ingredient else 'mcg/h'}")
+        raise _build_error(line, "ndc", f"{text}; write hyphens, so that a spreadsheet keeps the zeros")
+    ingredient = "_".join(ingredient_text.lower().split())
+    accepted_ingredients = factors()  # the opioids with a conversion factor, such as "morphine" and "fentanyl_patch"
+    if ingredient not in accepted_ingredients:
+        raise _build_error(line, "ingredient", f"must be one of {', '.join(sorted(accepted_ingredients))}")
+    strength = _parse_strength(strength_text)
+    if strength is None:
+        raise _build_error(line, "strength", f"must be a number from {_MIN_STRENGTH} to {_MAX_STRENGTH}")
+    unit = "mcg/h" if ingredient.endswith("_patch") else "mg"
+    return ndc, Composition(ingredient.removesuffix("_patch"), f"{strength:f} {unit}")
 
 
-def _amount(text: str) -> Decimal | None:
+def _parse_strength(text: str) -> Decimal | None:
     try:
-        return Decimal(text) if _LEAST <= Decimal(text) <= _MOST else None
+        strength = Decimal(text)
+        is_in_range = _MIN_STRENGTH <= strength <= _MAX_STRENGTH  # raises for NaN
     except InvalidOperation:
         return None
+    return strength if is_in_range else None
 
 
-def _fault(line: int, column: str, text: str) -> Invalid:
-    where = f"line {line}, {column}"
-    return Invalid(f"{where}: {text}.", faults=(FieldFault(where, column, text),))
+def _build_error(line: int, column: str, text: str) -> Invalid:
+    location = f"line {line}, {column}"
+    return Invalid(f"{location}: {text}.", faults=(FieldFault(location, column, text),))

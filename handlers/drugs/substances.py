@@ -1,4 +1,9 @@
-"""Find the monitored substances in a name, and tell the schedule of a product (``substances.toml``, rule 44)."""
+"""Find the monitored substances in a name, and determine the schedule of a product (``substances.toml``, rule 44).
+
+A schedule (II to V) is the DEA's level of control. It usually follows from the substance, but some products are exceptions:
+codeine is in Schedule II, a tablet of 30 mg with acetaminophen is in III, and a weak cough syrup is in V. A suspect word is a
+brand, a word stem or a substance name that suggests a monitored substance.
+"""
 
 from __future__ import annotations
 
@@ -9,22 +14,30 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import cache, lru_cache
 from importlib import resources
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from store.dispensing.drugs import Amount
 
 SCHEDULES: Final = ("II", "III", "IV", "V")
-"""The strictest is first."""
+"""The strictest schedule comes first."""
 CLASSES: Final = ("opioid", "benzodiazepine", "stimulant")
-"""A mixture has the first class that one of its substances has."""
+"""A mixture gets the first of these classes that one of its substances has."""
 _WORD: Final = re.compile(r"[a-z]+")
-_DENIED: Final = re.compile(r"[a-z]+[- ]like\b")
-"""Insulin-like growth factor is no insulin."""
+_LOOKALIKE: Final = re.compile(r"[a-z]+[- ]like\b")
+"""Such a phrase is ignored, because insulin-like growth factor is not insulin."""
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A kind of product that has another schedule than its substance. ``substances.toml`` explains the fields."""
+    """An exception: a kind of product whose schedule differs from that of its substance.
+
+    Attributes:
+        schedule: The schedule of such products.
+        most: The limit in milligrams, by what the strength refers to (``each``, ``mL`` or ``g``). Empty if there is none.
+        base: The share of the base in the substance's usual salt. Labels count the salt, but the limits count the base.
+        form: A word that the dosage form must contain. Empty for any form.
+        is_mixture: Whether the product must also have an active ingredient that is neither an opioid nor in Schedule II.
+    """
 
     schedule: str
     most: Mapping[str, Decimal] = field(default_factory=dict)
@@ -35,7 +48,20 @@ class Case:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Substance:
-    """One substance of the table. ``substances.toml`` explains the fields."""
+    """One substance of ``substances.toml``.
+
+    Attributes:
+        schedule: Its usual schedule. Empty if it is monitored but not scheduled, like gabapentin.
+        drug_class: One of ``CLASSES``, or empty.
+        cases: The exceptions to its schedule. The first one that fits a product applies.
+        exempt_with: Ingredients with which the DEA may have exempted a mixture from control.
+        plausible: The lowest and highest plausible milligrams, by what the strength refers to (``each``, ``mL``, ``g``, ``h``).
+        immediate_most: The milligrams in the strongest immediate-release tablet or capsule, if the table has them.
+        is_sedative: Whether it is a benzodiazepine, a sleep aid, a barbiturate or the like.
+        is_any_supply: Whether every supply is reported, and not only one for more than 48 hours.
+        is_hidden: Whether its fills are shown to administrators only (rule 88).
+        is_decontrolled: Whether it is no longer controlled. Older listings may still give it a schedule.
+    """
 
     name: str
     schedule: str
@@ -50,91 +76,138 @@ class Substance:
     is_decontrolled: bool = False
 
     def allows(self, amount: Amount) -> bool:
-        """Tell whether a product can have this strength."""
+        """Return whether a product can plausibly have this strength."""
         bounds = self.plausible.get(amount.per)
-        return bounds is None or bounds[0] <= amount.mg <= bounds[1]
+        if bounds is None:
+            return True
+        lowest_mg, highest_mg = bounds
+        return lowest_mg <= amount.mg <= highest_mg
+
+
+class _SuspectVocabulary(NamedTuple):
+    """The word stems and whole words that suggest a monitored substance, and the words that only seem to."""
+
+    stems: re.Pattern[str]
+    words: frozenset[str]
+    harmless_words: frozenset[str]
 
 
 @cache
-def _table() -> Mapping[str, Any]:
+def _load_table() -> Mapping[str, Any]:
     text = resources.files("handlers.drugs").joinpath("substances.toml").read_text("utf-8")
     return tomllib.loads(text, parse_float=Decimal)
 
 
 @cache
-def _by_word() -> Mapping[str, Substance]:
-    table = _table()
-    found = {
-        name: Substance(
-            name,
-            group.get("schedule", ""),
-            group.get("class", ""),
-            tuple(Case(**case) for case in table["cases"].get(name, ())),
-            frozenset(table["exempt_with"].get(name, "").split()),
-            table["plausible"].get(name, {}),
-            table["immediate_most"].get(name),
-            **{flag: value for flag, value in group.items() if flag.startswith("is_")},
-        )
-        for group in table["group"]
-        for name in group["names"].split()
-    }
-    return found | {synonym: found[name] for synonym, name in table["synonyms"].items()}
+def _load_substances() -> Mapping[str, Substance]:
+    """Return the substances by name and by synonym."""
+    table = _load_table()
+    substances = {}
+    for group in table["group"]:
+        flags = {key: value for key, value in group.items() if key.startswith("is_")}
+        for name in group["names"].split():
+            substances[name] = Substance(
+                name=name,
+                schedule=group.get("schedule", ""),
+                drug_class=group.get("class", ""),
+                cases=tuple(Case(**case) for case in table["cases"].get(name, ())),
+                exempt_with=frozenset(table["exempt_with"].get(name, "").split()),
+                plausible=table["plausible"].get(name, {}),
+                immediate_most=table["immediate_most"].get(name),
+                **flags,
+            )
+    synonyms = {synonym: substances[name] for synonym, name in table["synonyms"].items()}
+    return substances | synonyms
 
 
 def words_of(text: str) -> list[str]:
-    """Return the words of a name in lower case."""
+    """Return the words of a name in lowercase, without phrases such as ``insulin-like``."""
     text = text.lower()
-    return _WORD.findall(_DENIED.sub("", text) if "like" in text else text)
+    if "like" in text:
+        text = _LOOKALIKE.sub("", text)
+    return _WORD.findall(text)
 
 
 @lru_cache(maxsize=4096)
 def substances_in(text: str) -> tuple[Substance, ...]:
-    """Return the substances of the table that a text names, each once."""
-    known = _by_word()
-    return tuple(dict.fromkeys(known[word] for word in words_of(text) if word in known))
+    """Return the substances of the table that a text names, in order and without duplicates."""
+    substances = _load_substances()
+    matches = [substances[word] for word in words_of(text) if word in substances]
+    return tuple(dict.fromkeys(matches))
 
 
 @cache
-def _suspect() -> tuple[re.Pattern[str], frozenset[str], frozenset[str]]:
-    stems, words, harmless = (_table()["suspect"][key].split() for key in ("stems", "words", "harmless"))
-    return re.compile("|".join(stems)), frozenset(words).union(_by_word()), frozenset(harmless)
+def _load_suspect_vocabulary() -> _SuspectVocabulary:
+    section = _load_table()["suspect"]
+    return _SuspectVocabulary(
+        stems=re.compile("|".join(section["stems"].split())),
+        words=frozenset(section["words"].split()).union(_load_substances()),
+        harmless_words=frozenset(section["harmless"].split()),
+    )
 
 
 @lru_cache(maxsize=100_000)
 def _is_suspect(word: str) -> bool:
-    stems, words, harmless = _suspect()
-    return word in words or (word not in harmless and stems.search(word) is not None)
+    vocabulary = _load_suspect_vocabulary()
+    if word in vocabulary.words:
+        return True
+    return word not in vocabulary.harmless_words and vocabulary.stems.search(word) is not None
 
 
 @lru_cache(maxsize=4096)
 def suspect_word(text: str) -> str:
-    """Return a word of the text that names or suggests a monitored substance, or an empty text."""
+    """Return the first word of the text that names or suggests a monitored substance, or an empty string."""
     return next(filter(_is_suspect, words_of(text)), "")
 
 
 def is_harmless(text: str) -> bool:
-    """Tell whether the text names a substance that only looks controlled, such as loperamide."""
-    return not _suspect()[2].isdisjoint(words_of(text))
+    """Return whether the text names a substance that only looks controlled, such as loperamide."""
+    return not _load_suspect_vocabulary().harmless_words.isdisjoint(words_of(text))
 
 
 def strictest(*schedules: str) -> str:
-    """Return the strictest of these schedules, or an empty text if none is one."""
-    return next((one for one in SCHEDULES if one in schedules), "")
+    """Return the strictest of these schedules, or an empty string if none of them is a schedule."""
+    return next((schedule for schedule in SCHEDULES if schedule in schedules), "")
 
 
 def schedule_of(substance: Substance, names: Sequence[str], amounts: Sequence[Amount], form: str, listed: str) -> str:
-    """Return the schedule that a substance gives to a product with the ingredients ``names``.
+    """Return the schedule that a substance gives to a product.
 
-    ``listed`` is the schedule that the source gives. It decides only what the regulation and the strength leave open.
+    Args:
+        substance: One of the product's substances.
+        names: All of the product's ingredients.
+        amounts: Their strengths, each in ``mg`` for one ``per`` (a unit, mL or gram). Empty if they are unknown.
+        form: The dosage form.
+        listed: The schedule that the source (the FDA or an operator) gives. It decides only what the regulation and the
+            strength leave open.
     """
-    if not listed and not substance.exempt_with.isdisjoint(words_of(" ".join(names))):
-        return ""
-    amount = next((one for one in amounts if substance in substances_in(one.ingredient)), None)
-    others = [found for found in map(substances_in, names) if substance not in found]
-    is_mixture = any(all(one.drug_class != "opioid" and one.schedule != "II" for one in found) for found in others)
+    if not listed:
+        ingredient_words = words_of(" ".join(names))
+        if not substance.exempt_with.isdisjoint(ingredient_words):
+            return ""
+    own_amounts = (amount for amount in amounts if substance in substances_in(amount.ingredient))
+    strength = next(own_amounts, None)
+    is_mixture = _is_mixture(substance, names)
     for case in substance.cases:
-        is_listed = listed == case.schedule
-        is_within = not case.most or (amount.mg * case.base <= case.most.get(amount.per, 0) if amount else is_listed)
-        if is_within and case.form in form and (is_mixture or is_listed or not case.is_mixture):
+        source_agrees = listed == case.schedule
+        if not case.most:
+            is_within_limit = True
+        elif strength is None:
+            is_within_limit = source_agrees
+        else:
+            is_within_limit = strength.mg * case.base <= case.most.get(strength.per, 0)
+        meets_mixture_rule = not case.is_mixture or is_mixture or source_agrees
+        if is_within_limit and case.form in form and meets_mixture_rule:
             return case.schedule
     return substance.schedule
+
+
+def _is_mixture(substance: Substance, ingredients: Sequence[str]) -> bool:
+    """Return whether there is another ingredient that is neither an opioid nor in Schedule II."""
+    for ingredient in ingredients:
+        others = substances_in(ingredient)
+        if substance in others:
+            continue
+        if all(other.drug_class != "opioid" and other.schedule != "II" for other in others):
+            return True
+    return False

@@ -1,4 +1,9 @@
-"""Read the table of monitored drugs from the FDA's NDC directory, its list of unfinished drugs, or a plain CSV (rule 44)."""
+"""Read the monitored drugs from the FDA's NDC directory, its list of unfinished drugs, or a plain CSV (rule 44).
+
+An NDC (National Drug Code) has three groups of digits: the labeler (the company), the product and the package. The directory
+consists of ``product.txt`` and ``package.txt``. A CSV holds an operator's corrections, which override the directory, or the
+labelers of devices (diabetes supplies). Nothing is stored here: the results are collected in ``DrugFiles``.
+"""
 
 from __future__ import annotations
 
@@ -15,33 +20,46 @@ from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug, Monitoring
 
 CSV_COLUMNS: Final = ("ndc", "name", "schedule", "class", "monitoring", "for_animals")
 COMPOSITION_COLUMNS: Final = ("ingredient", "strength", "form")
-"""A CSV may have these, too. Reports to doctors show them, and daily amounts of opioids are computed from them."""
+"""Optional columns of a CSV. Patient reports show them, and daily amounts of opioids are computed from them."""
 _PRODUCTS: Final = Layout(
     "product.txt",
     ("PRODUCTNDC", "DEASCHEDULE"),
+    # The remaining columns are optional.
     (
-        "PROPRIETARYNAME", "PROPRIETARYNAMESUFFIX", "NONPROPRIETARYNAME", "DOSAGEFORMNAME", "ROUTENAME",
-        "SUBSTANCENAME", "ACTIVE_NUMERATOR_STRENGTH", "ACTIVE_INGRED_UNIT",
-        "PHARM_CLASSES", "NDC_EXCLUDE_FLAG", "MARKETINGCATEGORYNAME",
+        "PROPRIETARYNAME",
+        "PROPRIETARYNAMESUFFIX",
+        "NONPROPRIETARYNAME",
+        "DOSAGEFORMNAME",
+        "ROUTENAME",
+        "SUBSTANCENAME",
+        "ACTIVE_NUMERATOR_STRENGTH",
+        "ACTIVE_INGRED_UNIT",
+        "PHARM_CLASSES",
+        "NDC_EXCLUDE_FLAG",
+        "MARKETINGCATEGORYNAME",
     ),
     is_row_a_line=True,
-)  # fmt: skip
-_ONLY_OF_FINISHED: Final = frozenset({"PROPRIETARYNAME", "PROPRIETARYNAMESUFFIX", "ROUTENAME", "PHARM_CLASSES"})
+)
+_FINISHED_ONLY_COLUMNS: Final = frozenset({"PROPRIETARYNAME", "PROPRIETARYNAMESUFFIX", "ROUTENAME", "PHARM_CLASSES"})
 """The columns of ``product.txt`` that ``unfinished_product.txt`` lacks."""
 _PACKAGES: Final = Layout("package.txt", ("NDCPACKAGECODE",), is_row_a_line=True)
 _CSV: Final = Layout(f"a CSV with {','.join(CSV_COLUMNS)}", CSV_COLUMNS, COMPOSITION_COLUMNS)
 _LABELERS: Final = Layout("a CSV with device_labeler", ("device_labeler",))
 _MONITORINGS: Final[dict[str, Monitoring]] = {"over_48_hours": "over_48_hours", "any_supply": "any_supply"}
-_ANSWERS: Final = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
+_BOOLEANS: Final = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
 _NAME_CHARS_MAX: Final = 120
+_MAX_DISPLAYED_NDC_CHARS: Final = 20
 _PRODUCT_WIDTH: Final = 4
 _LABEL_DIGITS: Final = 8
-"""Labeler and product have at least so many digits on a label: 4-4 or 5-3."""
+"""On a label, labeler and product together have at least this many digits: 4-4 or 5-3."""
 
 
 @dataclass(frozen=True, slots=True)
 class Remark:
-    """What the operator should know about one row. ``line`` is 0 if it is about an entry of the table."""
+    """A message for the operator about one drug of a load.
+
+    ``kind`` is its category, such as ``corrected`` or ``left_out``. ``line`` is 0 if it is about a stored entry, not a row.
+    """
 
     kind: str
     ndc: str
@@ -54,10 +72,18 @@ class Remark:
 
 @dataclass(slots=True)
 class DrugFiles:
-    """What some files say, by NDC. The order of the files matters only among corrections: the last one counts.
+    """The contents of the files of one load, by NDC. Their order matters only among corrections: the last one applies.
 
-    ``unjudged`` has the products of the directory of which we cannot tell whether they are monitored. ``bulk`` has the FDA's
-    unfinished drugs, if they were read. A labeler of devices is one of the ``corrections``.
+    Attributes:
+        ndc_digits: The length of a package's NDC: 11, or 12 by policy.
+        products: The monitored products of the directory.
+        unmonitored: The names of its products without a monitored substance.
+        unjudged: Its products that could not be classified as monitored or not.
+        packages: The NDCs in ``package.txt``.
+        corrections: The entries of operators' CSVs, including labelers of devices.
+        examples: Made-up drugs for trying out the program.
+        remarks: Messages for the operator.
+        bulk: The FDA's unfinished drugs (ingredients for compounding), if they were read.
     """
 
     ndc_digits: int = NDC_DIGITS
@@ -76,7 +102,7 @@ class DrugFiles:
         return bool(self.products or self.unmonitored or self.unjudged)
 
     def read(self, lines: Iterable[str], file: str = "", *, is_example: bool = False, is_sheet: bool = False) -> None:
-        """Add one table. Its header says of which kind it is. ``is_sheet``: the lines come from a workbook.
+        """Add one file, whose kind is recognized by its header. Set ``is_sheet`` if the lines come from a workbook.
 
         Raises:
             Invalid: the header is unknown, the file is cut off, or lines of a CSV are wrong.
@@ -90,154 +116,182 @@ class DrugFiles:
         elif table.layout is _LABELERS:
             self.corrections |= _read_labelers(table, self.ndc_digits)
         elif table.layout is _PACKAGES:
-            numbers = (normalise_ndc(row.cells[0], self.ndc_digits) for row in table)
-            self.packages.update(filter(None, numbers))
+            package_ndcs = (normalise_ndc(ndc_text, self.ndc_digits) for _, (ndc_text,), _ in table)
+            self.packages.update(filter(None, package_ndcs))
         elif is_example:
-            self.examples |= self._read_csv(table, file, [])
+            self.examples |= self._read_csv(table, file, remarks=[])
         else:
             self.corrections |= self._read_csv(table, file, self.remarks)
 
-    def _read_products(self, table: Table, file: str, judge: Callable[[str, Mapping[str, str]], Judgement]) -> None:
+    def _read_products(self, table: Table, file: str, classify: Callable[[str, Mapping[str, str]], Judgement]) -> None:
+        """Sort each row of one of the FDA's product files into ``products``, ``unjudged`` or ``unmonitored``."""
         columns = _PRODUCTS.columns
-        current: dict[str, bool] = {}
-        for line, cells, is_whole in table:
+        is_current_by_ndc: dict[str, bool] = {}
+        for line, cells, is_complete in table:
             row = dict(zip(columns, cells, strict=True))
             ndc = product_digits(row["PRODUCTNDC"], self.ndc_digits)
             name = (row["PROPRIETARYNAME"] or row["NONPROPRIETARYNAME"])[:_NAME_CHARS_MAX]
-            if ndc is None or not is_whole:
-                text = _why_unreadable(table, is_whole=is_whole)
-                self.remarks.append(Remark("left_out", ndc or row["PRODUCTNDC"][:20], name, "", text, file, line))
+            if ndc is None or not is_complete:
+                text = _explain_unreadable_row(table, is_complete=is_complete)
+                displayed_ndc = ndc or row["PRODUCTNDC"][:_MAX_DISPLAYED_NDC_CHARS]
+                self.remarks.append(Remark("left_out", displayed_ndc, name, "", text, file, line))
                 continue
-            row["DOSAGEFORMNAME"] = _plain(row["DOSAGEFORMNAME"])
-            judged = judge(ndc, row)
-            if judged.notes:
-                schedule = judged.drug.schedule if judged.drug else read_schedule(row["DEASCHEDULE"]) or ""
-                self.remarks += [
-                    Remark(
-                        note.kind if judged.drug else "left_out", ndc, name, schedule, _sentence(note.text), file, line
-                    )
-                    for note in judged.notes
-                ]
-            if judged.drug is not None:
-                is_current = row["NDC_EXCLUDE_FLAG"] in ("", "N")
-                if ndc not in current or self._is_preferred(judged.drug, is_current >= current[ndc], file, line):
-                    self.products[ndc], current[ndc] = judged.drug, is_current
+            row["DOSAGEFORMNAME"] = _normalize_text(row["DOSAGEFORMNAME"])
+            judgement = classify(ndc, row)
+            if judgement.notes:
+                self.remarks += _build_remarks(judgement, ndc, name, row["DEASCHEDULE"], file, line)
+
+            if judgement.drug is not None:  # only a monitored product has a drug
+                is_current = row["NDC_EXCLUDE_FLAG"] in ("", "N")  # the FDA has not withdrawn the listing
+                self._add_listing(judgement.drug, is_current_by_ndc, file, line, is_current=is_current)
                 self.unmonitored.pop(ndc, None)
-            elif judged.verdict == "unknown":
+            elif judgement.verdict == "unknown":
                 self.unjudged.add(ndc)
                 self.unmonitored.pop(ndc, None)
             elif ndc not in self.products and ndc not in self.unjudged:
                 self.unmonitored[ndc] = name
 
-    def _is_preferred(self, drug: Drug, is_as_current: bool, file: str, line: int) -> bool:
-        """Return whether a second listing of a product counts. Say so if the two differ in what matters."""
-        other = self.products[drug.ndc]
-        if (other.schedule, other.amounts) != (drug.schedule, drug.amounts):
-            taken, dropped = (drug, other) if is_as_current else (other, drug)
-            text = f"It is listed twice. We took {described(taken)}, not {described(dropped)}."
-            self.remarks.append(Remark("disagreeing", drug.ndc, taken.name, taken.schedule, text, file, line))
-        return is_as_current
+    def _add_listing(
+        self, drug: Drug, is_current_by_ndc: dict[str, bool], file: str, line: int, *, is_current: bool
+    ) -> None:
+        """Add a monitored product. If a file lists it twice, the later listing applies unless only the earlier is current."""
+        if drug.ndc in is_current_by_ndc:
+            earlier_drug = self.products[drug.ndc]
+            if is_current_by_ndc[drug.ndc] and not is_current:
+                self._report_conflict(earlier_drug, drug, file, line)
+                return
+            self._report_conflict(drug, earlier_drug, file, line)
+        self.products[drug.ndc] = drug
+        is_current_by_ndc[drug.ndc] = is_current
+
+    def _report_conflict(self, chosen: Drug, dropped: Drug, file: str, line: int) -> None:
+        """Add a remark if two listings of a product differ in schedule or strength."""
+        if (chosen.schedule, chosen.amounts) != (dropped.schedule, dropped.amounts):
+            text = f"It is listed twice. We took {described(chosen)}, not {described(dropped)}."
+            self.remarks.append(Remark("disagreeing", chosen.ndc, chosen.name, chosen.schedule, text, file, line))
 
     def _read_csv(self, table: Table, file: str, remarks: list[Remark]) -> dict[str, Drug]:
-        found: dict[str, Drug] = {}
-        wrong: list[Invalid] = []
+        """Return the drugs of a CSV by NDC, and append to ``remarks``. Raise one error for all invalid rows."""
+        drugs: dict[str, Drug] = {}
+        errors: list[Invalid] = []
         for row in table:
             try:
-                judged = _from_csv(row, table.width, self.ndc_digits)
+                judgement = _parse_csv_row(row, table.width, self.ndc_digits)
             except Invalid as error:
-                wrong.append(error)
+                errors.append(error)
                 continue
-            drug = judged.drug
-            assert drug is not None
-            notes: list[tuple[str, str]] = [(note.kind, _sentence(note.text)) for note in judged.notes]
-            if is_digits(row.cells[0]) and len(drug.ndc) < self.ndc_digits:
+            drug = judgement.drug
+            assert drug is not None  # every valid row of a CSV is a monitored drug
+            notes: list[tuple[str, str]] = [(note.kind, _format_sentence(note.text)) for note in judgement.notes]
+            ndc_text, *_ = row.cells
+            if is_digits(ndc_text) and len(drug.ndc) < self.ndc_digits:
                 product = f"{drug.ndc[:-_PRODUCT_WIDTH]}-{drug.ndc[-_PRODUCT_WIDTH:]}"
                 text = (
                     f"We took it for the product {product}. Spreadsheets drop leading zeros: write NDCs with hyphens."
                 )
                 notes.append(("doubtful", text))
-            if found.get(drug.ndc, drug) != drug:
+            if drug.ndc in drugs and drugs[drug.ndc] != drug:
                 notes.append(("doubtful", "An earlier line has the same NDC. This line counts."))
             remarks += [Remark(kind, drug.ndc, drug.name, drug.schedule, text, file, row.line) for kind, text in notes]
-            found[drug.ndc] = drug
-        if wrong:
-            raise all_faults(wrong)
-        return found
+            drugs[drug.ndc] = drug
+        if errors:
+            raise all_faults(errors)
+        return drugs
+
+
+def _build_remarks(judgement: Judgement, ndc: str, name: str, schedule_text: str, file: str, line: int) -> list[Remark]:
+    """Turn the notes on one of the FDA's rows into remarks. A row that gave no drug is reported as left out."""
+    drug = judgement.drug
+    schedule = drug.schedule if drug else read_schedule(schedule_text)
+    remarks = []
+    for note in judgement.notes:
+        kind = note.kind if drug else "left_out"
+        remarks.append(Remark(kind, ndc, name, schedule or "", _format_sentence(note.text), file, line))
+    return remarks
 
 
 def _is_unfinished(table: Table) -> bool:
-    return _ONLY_OF_FINISHED.issubset(table.absent) and "MARKETINGCATEGORYNAME" not in table.absent
+    """Return whether this is ``unfinished_product.txt``, judging by the optional columns that its header lacks."""
+    return _FINISHED_ONLY_COLUMNS.issubset(table.absent) and "MARKETINGCATEGORYNAME" not in table.absent
 
 
 def _read_labelers(table: Table, ndc_digits: int) -> dict[str, Drug]:
-    found, wrong = {}, []
-    for line, (code,), is_whole in table:
-        if not is_whole:
-            wrong.append(not_whole(line, table.width))
+    """Return an entry for each labeler of diabetes supplies. Raise one error for all invalid rows."""
+    devices = {}
+    errors = []
+    for line, (code,), is_complete in table:
+        if not is_complete:
+            errors.append(not_whole(line, table.width))
         elif labeler := labeler_digits(code, ndc_digits):
-            found[labeler] = device_of(labeler)
+            devices[labeler] = device_of(labeler)
         else:
-            wrong.append(fault(line, "device_labeler", "must be the first group of an NDC, such as 08290"))
-    if wrong:
-        raise all_faults(wrong)
-    return found
+            errors.append(fault(line, "device_labeler", "must be the first group of an NDC, such as 08290"))
+    if errors:
+        raise all_faults(errors)
+    return devices
 
 
 def labeler_digits(code: str, ndc_digits: int = NDC_DIGITS) -> str | None:
-    """Return the first digits of all NDCs of a labeler, or None if it is no labeler's code. Leading zeros may be missing."""
-    wide = ndc_digits - _PRODUCT_WIDTH - PACKAGE_DIGITS
-    is_filler = code.lstrip("0") in ("", "99999", "9" * wide)  # pharmacies send these for products without an NDC
-    return code.zfill(wide) if is_digits(code) and len(code) <= wide and not is_filler else None
+    """Return the prefix of all NDCs of a labeler, or None if the code is not valid. Leading zeros may be missing."""
+    labeler_width = ndc_digits - _PRODUCT_WIDTH - PACKAGE_DIGITS
+    # Pharmacies send these for products without an NDC.
+    is_placeholder = code.lstrip("0") in ("", "99999", "9" * labeler_width)
+    if is_placeholder or not is_digits(code) or len(code) > labeler_width:
+        return None
+    return code.zfill(labeler_width)
 
 
 def product_digits(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:
-    """Return the first digits of all packages of a labeler and product code (``0093-0058``), or None if it is no such code."""
+    """Return the prefix of all packages of a labeler and product code (``0093-0058``), or None if it is no such code."""
     labeler, _, product = ndc.partition("-")
-    wide = ndc_digits - _PRODUCT_WIDTH - PACKAGE_DIGITS
-    if not (is_digits(labeler) and is_digits(product)) or len(labeler) > wide or len(product) > _PRODUCT_WIDTH:
+    labeler_width = ndc_digits - _PRODUCT_WIDTH - PACKAGE_DIGITS
+    if not (is_digits(labeler) and is_digits(product)):
         return None
-    is_whole = len(labeler) + len(product) >= _LABEL_DIGITS
-    return labeler.zfill(wide) + product.zfill(_PRODUCT_WIDTH) if is_whole else None
+    is_too_long = len(labeler) > labeler_width or len(product) > _PRODUCT_WIDTH
+    is_too_short = len(labeler) + len(product) < _LABEL_DIGITS
+    if is_too_long or is_too_short:
+        return None
+    return labeler.zfill(labeler_width) + product.zfill(_PRODUCT_WIDTH)
 
 
 def entry_digits(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:
-    """Return the digits of a package or a product as somebody typed it, or None if it is neither."""
+    """Return the digits of a package or product code that an operator typed, or None if it is neither."""
     if len(ndc) == ndc_digits - PACKAGE_DIGITS and is_digits(ndc):
         return ndc
     return product_digits(ndc, ndc_digits) if ndc.count("-") == 1 else normalise_ndc(ndc, ndc_digits)
 
 
 def described(drug: Drug) -> str:
-    """Return the facts of a drug in one line."""
+    """Return the name, schedule, class and composition of a drug in one line."""
     schedule = f"Schedule {drug.schedule}" if drug.schedule else ""
-    facts = ", ".join(filter(None, (schedule, drug.drug_class, " ".join(filter(None, drug.composition)))))
-    return f"{drug.name} ({facts})" if facts else drug.name
+    composition = " ".join(filter(None, drug.composition))
+    details = ", ".join(filter(None, (schedule, drug.drug_class, composition)))
+    return f"{drug.name} ({details})" if details else drug.name
 
 
-def _plain(words: str) -> str:
-    """Return words that are looked up: in ordinary letters and blanks, without a period at the end."""
-    return unicodedata.normalize("NFKC", words).removesuffix(".")
+def _normalize_text(text: str) -> str:
+    """Prepare text for a lookup: use ordinary letters and spaces, and remove a final period."""
+    return unicodedata.normalize("NFKC", text).removesuffix(".")
 
 
-def _sentence(text: str) -> str:
+def _format_sentence(text: str) -> str:
     return f"{text[:1].upper()}{text[1:]}."
 
 
-def _why_unreadable(table: Table, *, is_whole: bool) -> str:
-    if is_whole:
+def _explain_unreadable_row(table: Table, *, is_complete: bool) -> str:
+    if is_complete:
         return "PRODUCTNDC is not a labeler and product code, such as 0093-0058."
     return f"The row does not have {table.width} columns. Is there a tab or a line end inside a value?"
 
 
-def _from_csv(row: Row, columns: int, ndc_digits: int) -> Judgement:
-    if not row.is_whole:
-        raise not_whole(row.line, columns)
-    ndc, name, schedule, drug_class, monitoring, for_animals, ingredient, strength, form = (
-        " ".join(one.split()) for one in row.cells
-    )
-    ingredient, form = _plain(ingredient), _plain(form)
-    digits = entry_digits(ndc, ndc_digits)
-    if digits is None:
+def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Judgement:
+    """Validate and classify one row of a CSV, or raise ``Invalid``."""
+    if not row.is_whole:  # it has the wrong number of columns, or is cut off
+        raise not_whole(row.line, column_count)
+    cells = [" ".join(cell.split()) for cell in row.cells]
+    ndc_text, name, schedule, drug_class, monitoring_text, for_animals_text, ingredient, strength, form = cells
+    ndc = entry_digits(ndc_text, ndc_digits)
+    if ndc is None:
         text = (
             f"must be an NDC of {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of labeler and product; "
             "write hyphens, so that a spreadsheet keeps the zeros"
@@ -245,13 +299,20 @@ def _from_csv(row: Row, columns: int, ndc_digits: int) -> Judgement:
         raise fault(row.line, "ndc", text)
     if not name or len(name) > _NAME_CHARS_MAX:
         raise fault(row.line, "name", f"must have 1 to {_NAME_CHARS_MAX} characters")
-    how = _MONITORINGS.get(monitoring.lower().replace(" ", "_").replace("-", "_"))
-    if how is None:
+    monitoring = _MONITORINGS.get(monitoring_text.lower().replace(" ", "_").replace("-", "_"))
+    if monitoring is None:
         raise fault(row.line, "monitoring", f"must be {' or '.join(_MONITORINGS)}")
-    if for_animals.lower() not in _ANSWERS:
+    for_animals = _BOOLEANS.get(for_animals_text.lower())
+    if for_animals is None:
         raise fault(row.line, "for_animals", "must be yes or no")
     drug = Drug(
-        digits, name, schedule, drug_class, how, _ANSWERS[for_animals.lower()], Composition(ingredient, strength, form)
+        ndc=ndc,
+        name=name,
+        schedule=schedule,
+        drug_class=drug_class,
+        monitoring=monitoring,
+        for_animals=for_animals,
+        composition=Composition(_normalize_text(ingredient), strength, _normalize_text(form)),
     )
     try:
         return typed_drug(drug)

@@ -1,4 +1,7 @@
-"""Count the fills whose drug the table does not know (rule 44). Histories cannot assess them."""
+"""Count the fills whose drug is not in the drug table (rule 44). Patient reports cannot assess them.
+
+A fill is one dispensing of a prescription. It names one product by its NDC (National Drug Code), or several if it is a compound.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from store.dispensing import drugs
 
 @dataclass(frozen=True, slots=True)
 class UnknownProduct:
-    """A product code as pharmacies sent it. It is empty for products and ingredients without one."""
+    """An unknown product and its number of fills. ``ndc`` is as pharmacies sent it, or empty for products without a code."""
 
     ndc: str
     fills: int
@@ -22,7 +25,7 @@ class UnknownProduct:
 
 @dataclass(frozen=True, slots=True)
 class UnknownDrugs:
-    """Unknown products, the most frequent first. A compound with several of them is one of the ``fills``."""
+    """Unknown products, the most frequent first. In the total, ``fills``, a compound with several of them counts once."""
 
     fills: int
     products: list[UnknownProduct]
@@ -30,16 +33,23 @@ class UnknownDrugs:
 
 async def unknown_drugs(tx: Transaction, *, received_from: date, received_to: date) -> UnknownDrugs:
     """Return the unknown products among the active records that were received on these days."""
-    dispensed = await drugs.dispensed(tx, received_from=received_from, received_to=received_to)
-    known = await drugs.knowledge_of(tx, {code for one in dispensed for code in one.products})
-    total, fills = 0, Counter[str]()
-    last: dict[str, str] = {}
-    for one in dispensed:
-        codes = {"" if code == NO_NDC else code for code in one.products or (NO_NDC,) if code not in known}
-        if codes:
-            total += one.fills
-        for code in codes:
-            fills[code] += one.fills
-            last[code] = max(last.get(code, ""), one.last_filled_on)
-    by_count = sorted(fills, key=lambda code: (-fills[code], code))
-    return UnknownDrugs(total, [UnknownProduct(code, fills[code], last[code]) for code in by_count])
+    # Each group counts the fills of one product, or of one combination of ingredients.
+    groups = await drugs.dispensed(tx, received_from=received_from, received_to=received_to)
+    dispensed_ndcs = {ndc for group in groups for ndc in group.products}
+    known_ndcs = await drugs.knowledge_of(tx, dispensed_ndcs)
+
+    total_fills = 0
+    fills_by_ndc = Counter[str]()
+    last_filled_by_ndc: dict[str, str] = {}
+    for group in groups:
+        ndcs = group.products or (NO_NDC,)  # NO_NDC is the placeholder for a product without a code
+        unknown_ndcs = {"" if ndc == NO_NDC else ndc for ndc in ndcs if ndc not in known_ndcs}
+        if unknown_ndcs:
+            total_fills += group.fills
+        for ndc in unknown_ndcs:
+            fills_by_ndc[ndc] += group.fills
+            last_filled_by_ndc[ndc] = max(last_filled_by_ndc.get(ndc, ""), group.last_filled_on)
+
+    most_frequent_first = sorted(fills_by_ndc, key=lambda ndc: (-fills_by_ndc[ndc], ndc))
+    products = [UnknownProduct(ndc, fills_by_ndc[ndc], last_filled_by_ndc[ndc]) for ndc in most_frequent_first]
+    return UnknownDrugs(total_fills, products)
