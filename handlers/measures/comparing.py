@@ -1,4 +1,8 @@
-"""Put a prescriber's figures beside the medians of the same role and specialty (rule 128)."""
+"""Compare each prescriber's quarterly statistics with the medians of their peers, for an email (rule 128).
+
+Peers have the same role and specialty. A review is a prescriber's required check of a patient's prescription history. MME are
+morphine milligram equivalents. A fill is "not assessed" if its drug, dose or days' supply is unknown.
+"""
 
 from __future__ import annotations
 
@@ -14,88 +18,105 @@ from handlers.measures.publishing import percent
 from handlers.measures.results import PrescriberFigures
 from store.measures.figures import Recipient
 
-_PEERS_MIN: Final = 11  # as for a small cell: the median of fewer says too much about single colleagues
+_PEERS_MIN: Final = 11  # as in published statistics: the median of fewer says too much about individual colleagues
 _NO_SPECIALTY: Final = frozenset({"", "na", "none", "other", "unknown"})
 
 Member = tuple[Recipient, PrescriberFigures]
+"""A prescriber's account and statistics."""
 
 
-def _number(value: Fraction | int) -> str:
+def _format_number(value: Fraction | int) -> str:
     return f"{float(value):,.1f}".removesuffix(".0")
 
 
-def _share(own: PrescriberFigures) -> Fraction | None:
-    return Fraction(own.reviews_made or 0, own.reviews_needed) if own.reviews_needed else None
+def _compute_review_share(stats: PrescriberFigures) -> Fraction | None:
+    return Fraction(stats.reviews_made or 0, stats.reviews_needed) if stats.reviews_needed else None
 
 
-def _daily_mme(own: PrescriberFigures) -> Fraction | None:
-    """Return None also if no dose is known, which is not a dose of zero."""
-    return Fraction(own.mme) / own.opioid_days if own.mme else None
+def _compute_daily_mme(stats: PrescriberFigures) -> Fraction | None:
+    """Return the average dose on days with an opioid. Return None if no dose is known, which is not a dose of zero."""
+    return Fraction(stats.mme) / stats.opioid_days if stats.mme else None
 
 
-def _reviews_text(own: PrescriberFigures) -> str:
-    share = _share(own)
-    return "None needed" if share is None else f"{own.reviews_made:,} of {own.reviews_needed:,} ({percent(share)}%)"
+def _format_reviews(stats: PrescriberFigures) -> str:
+    share = _compute_review_share(stats)
+    if share is None:
+        return "None needed"
+    return f"{stats.reviews_made:,} of {stats.reviews_needed:,} ({percent(share)}%)"
 
 
-def _dose_text(own: PrescriberFigures) -> str:
-    dose = _daily_mme(own)
+def _format_dose(stats: PrescriberFigures) -> str:
+    dose = _compute_daily_mme(stats)
     if dose is None:
-        return "Unknown" if own.not_assessed_fills else "No covered day"
-    return f"{_number(dose)} (incomplete)" if own.not_assessed_fills else _number(dose)
+        return "Unknown" if stats.not_assessed_fills else "No covered day"
+    return f"{_format_number(dose)} (incomplete)" if stats.not_assessed_fills else _format_number(dose)
 
 
-class _Figure(NamedTuple):
-    """A row of the e-mail. ``value`` gives None if a prescriber has no such figure, and so is not in its median."""
+class _EmailRow(NamedTuple):
+    """A row of the email. ``get_value`` returns None if a prescriber has no such value, and so is not in its median."""
 
     label: str
-    value: Callable[[PrescriberFigures], Fraction | None]
-    own_text: Callable[[PrescriberFigures], str]
-    median_text: Callable[[Fraction], str] = _number
+    get_value: Callable[[PrescriberFigures], Fraction | None]
+    format_own: Callable[[PrescriberFigures], str]
+    format_median: Callable[[Fraction], str] = _format_number
 
 
-def _count(label: str, count: Callable[[PrescriberFigures], int]) -> _Figure:
-    return _Figure(label, lambda own: Fraction(count(own)), lambda own: _number(count(own)))
+def _define_count_row(label: str, get_count: Callable[[PrescriberFigures], int]) -> _EmailRow:
+    return _EmailRow(
+        label,
+        get_value=lambda stats: Fraction(get_count(stats)),
+        format_own=lambda stats: _format_number(get_count(stats)),
+    )
 
 
-_FIGURES: Final = (
-    _Figure("Reviews made in time, of those needed", _share, _reviews_text, lambda share: f"{percent(share)}%"),
-    _count("Patients with an opioid", lambda own: own.opioid_patients),
-    _count("Opioid fills", lambda own: own.opioid_fills),
-    _Figure("MME a covered day", _daily_mme, _dose_text),
-    _count("Fills not assessed", lambda own: own.not_assessed_fills),
+_EMAIL_ROWS: Final = (
+    _EmailRow(
+        "Reviews made in time, of those needed",
+        get_value=_compute_review_share,
+        format_own=_format_reviews,
+        format_median=lambda share: f"{percent(share)}%",
+    ),
+    _define_count_row("Patients with an opioid", lambda stats: stats.opioid_patients),
+    _define_count_row("Opioid fills", lambda stats: stats.opioid_fills),
+    _EmailRow("MME a covered day", get_value=_compute_daily_mme, format_own=_format_dose),
+    _define_count_row("Fills not assessed", lambda stats: stats.not_assessed_fills),
 )
 
 
 def compare(members: Iterable[Member]) -> Iterator[tuple[Recipient, dict[str, JsonValue]]]:
-    """Yield each prescriber with the facts of the e-mail. A prescriber is one of the peers, so all get the same medians."""
+    """Yield each prescriber with the email's template context.
+
+    Prescribers count among their own peers, so everybody in a group gets the same medians.
+    """
     groups: dict[tuple[str, str], list[Member]] = defaultdict(list)
-    for recipient, own in members:
-        groups[recipient.role, _key(recipient.specialty)].append((recipient, own))
+    for recipient, stats in members:
+        specialty = _normalize_specialty(recipient.specialty)
+        groups[recipient.role, specialty].append((recipient, stats))
     for (_, specialty), group in groups.items():
-        peers = [own for _, own in group] if specialty else []
-        medians = [_median(figure, peers) for figure in _FIGURES]
-        for recipient, own in group:
+        peers = [stats for _, stats in group] if specialty else []
+        median_texts = [_format_peer_median(row, peers) for row in _EMAIL_ROWS]
+        for recipient, stats in group:
             rows: list[JsonValue] = [
-                {"label": figure.label, "own": figure.own_text(own), "median": middle}
-                for figure, middle in zip(_FIGURES, medians, strict=True)
+                {"label": row.label, "own": row.format_own(stats), "median": median_text}
+                for row, median_text in zip(_EMAIL_ROWS, median_texts, strict=True)
             ]
-            facts: dict[str, JsonValue] = {
+            template_context: dict[str, JsonValue] = {
                 "name": recipient.name,
                 "specialty_name": recipient.specialty if specialty else None,
                 "peer_count": len(peers) if len(peers) >= _PEERS_MIN else None,
                 "peers_min": _PEERS_MIN,
                 "figures": rows,
             }
-            yield recipient, facts
+            yield recipient, template_context
 
 
-def _key(specialty: str) -> str:
-    """Return a specialty without case, spaces and punctuation. Empty if the text names none."""
-    key = "".join(filter(str.isalnum, specialty.casefold()))
-    return "" if key in _NO_SPECIALTY else key
+def _normalize_specialty(specialty: str) -> str:
+    """Return a specialty without case, spaces and punctuation, or an empty string if the text names none."""
+    normalized = "".join(filter(str.isalnum, specialty.casefold()))
+    return "" if normalized in _NO_SPECIALTY else normalized
 
 
-def _median(figure: _Figure, peers: Sequence[PrescriberFigures]) -> str | None:
-    values = [value for value in map(figure.value, peers) if value is not None]
-    return figure.median_text(median(values)) if len(values) >= _PEERS_MIN else None
+def _format_peer_median(row: _EmailRow, peers: Sequence[PrescriberFigures]) -> str | None:
+    """Return the median of one row, or None if too few peers have a value."""
+    values = [value for value in map(row.get_value, peers) if value is not None]
+    return row.format_median(median(values)) if len(values) >= _PEERS_MIN else None

@@ -1,4 +1,9 @@
-"""Count a quarter's figures in one pass over the patients (rule 126). Only the sums stay in memory."""
+"""Compute a quarter's statistics in one pass over the patients (rule 126). Only the sums stay in memory.
+
+The result has a cell for each measure and column: ``all`` fills, or those that ``medicaid`` paid for. A review is a prescriber's
+required check of a patient's prescription history, and a fill's ``duty`` says whether it needed one. A month is written as a
+number, such as 202607.
+"""
 
 from __future__ import annotations
 
@@ -24,139 +29,161 @@ from store.measures.reading import Account, Window
 from store.reviews.treatments import month_of
 
 _T = TypeVar("_T")
-_ACCOUNTS_PAGE: Final = 500
-_MONTHS: Final = 3
-_STRAY_SHARE: Final = 100
+_ACCOUNTS_PER_PAGE: Final = 500
+_MONTHS_PER_QUARTER: Final = 3
+_EMPTY_MONTH_RATIO: Final = 100
 """A month with less than a hundredth of the fullest month's fills has only late reports and mistyped dates."""
-_LOOKING_BACK: Final = ("long_acting_new", "multiple_providers")
+_LOOKBACK_MEASURES: Final = ("long_acting_new", "multiple_providers")
 
 
 class Read(Protocol):
-    """Runs a unit that only reads, as ``Store.read`` does."""
+    """Runs a function in a read-only transaction, as ``Store.read`` does."""
 
     def __call__(self, unit: Callable[[Transaction], Awaitable[_T]], /) -> Awaitable[_T]:
-        """Return the result of the unit."""
+        """Return the result of the function."""
 
 
 async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime) -> Figures:
-    """Return the exact figures of a quarter. Each page is a read of its own.
+    """Return the exact statistics of a quarter. Each page of patients is read in its own transaction.
 
     Raises:
-        NotMeasurable: The quarter has no true figures, or not yet.
+        NotMeasurable: The quarter cannot be measured, or not yet.
     """
 
-    async def next_page(window: Window, first: str, tx: Transaction) -> Page:
-        page = await read_page(tx, window, first, policy)
+    async def read_checked_page(window: Window, first_key: str, tx: Transaction) -> Page:
+        page = await read_page(tx, window, first_key, policy)
         await check_no_rebuild(tx)
         return page
 
     await read(lambda tx: check_ready(tx, quarter, policy, now))
     window = await read(lambda tx: window_of(tx, quarter))
-    count, first = _Count(quarter, policy, Prescribers(await _accounts(read))), ""
-    while first != reading.END:
-        page = await read(partial(next_page, window, first))
-        count.add(page)
-        first = page.end
-    return count.figures()
+    accounts = await _read_prescriber_accounts(read)
+    tally = _QuarterTally(quarter, policy, Prescribers(accounts))
+    first_key = ""
+    while first_key != reading.END:
+        page = await read(partial(read_checked_page, window, first_key))
+        tally.add_page(page)
+        first_key = page.end
+    return tally.build_statistics()
 
 
-async def _accounts(read: Read) -> list[Account]:
+async def _read_prescriber_accounts(read: Read) -> list[Account]:
+    """Return the open accounts that have a prescriber's identifier, such as a DEA number."""
     accounts: list[Account] = []
-    after = 0
-    while page := await read(partial(reading.accounts, after=after, limit=_ACCOUNTS_PAGE)):
+    last_row_number = 0
+    while page := await read(partial(reading.accounts, after=last_row_number, limit=_ACCOUNTS_PER_PAGE)):
         accounts += (account for account in page if account.numbers)
-        after = page[-1].no
+        last_row_number = page[-1].no
     return accounts
 
 
-class _Count:
-    """The sums of a quarter so far."""
+class _QuarterTally:
+    """The running sums of a quarter."""
 
     def __init__(self, quarter: Quarter, policy: Policy, prescribers: Prescribers) -> None:
-        self._quarter, self._policy, self._prescribers = quarter, policy, prescribers
+        self._quarter = quarter
+        self._policy = policy
+        self._reviews_start_on = policy.first_day
+        self._prescribers = prescribers
         self._totals = Totals()
-        self._nothing = measures_of((), quarter, prescribers.count)
-        self._months: Counter[int] = Counter()
-        self._has_supplies = self._has_imported_duties = False
+        self._zero_measures = measures_of((), quarter, prescribers.count)
+        self._records_by_month: Counter[int] = Counter()
+        self._has_fills_in_quarter = False
+        self._has_imported_duties = False
 
-    def add(self, page: Page) -> None:
+    def add_page(self, page: Page) -> None:
         for records in page.patients:
-            self._months.update(stored.record.month for stored in records)
+            self._records_by_month.update(stored.record.month for stored in records)
             fills = fills_of(records, page.known, page.duties, self._quarter, self._policy.state)
             self._prescribers.separate_shared_numbers(fills)
-            self._has_supplies |= any(fill.covered for fill in fills)
-            self._has_imported_duties |= any(
-                fill.is_imported and fill.duty and fill.duty.needs_review for fill in fills
-            )
-            needed, made = self._prescribers.add(fills)
-            self._totals.add({("reviews_needed", "all"): needed, ("reviews_made", "all"): made})
-            self._totals.add(self._shares([fill for fill in fills if fill.is_of_state]))
+            for fill in fills:
+                if fill.covered:  # the days of the quarter that its supply covers
+                    self._has_fills_in_quarter = True
+                if fill.is_imported and fill.duty and fill.duty.needs_review:
+                    self._has_imported_duties = True
+            reviews_needed, reviews_made = self._prescribers.add(fills)
+            self._totals.add({("reviews_needed", "all"): reviews_needed, ("reviews_made", "all"): reviews_made})
+            resident_fills = [fill for fill in fills if fill.is_of_state]
+            self._totals.add(self._compute_contributions(resident_fills))
 
-    def _shares(self, fills: Sequence[Fill]) -> dict[Place, Number]:
-        medicaid = [fill for fill in fills if fill.is_medicaid]
-        of_all = measures_of(fills, self._quarter, self._prescribers.count)
-        of_medicaid = measures_of(medicaid, self._quarter, self._prescribers.count) if medicaid else self._nothing
-        shares: dict[Place, Number] = {(name, "all"): share for name, share in of_all.items()}
-        return shares | {(name, "medicaid"): share for name, share in of_medicaid.items()}
+    def _compute_contributions(self, fills: Sequence[Fill]) -> dict[Place, Number]:
+        """Return what one patient's fills contribute to each cell."""
+        overall_measures = measures_of(fills, self._quarter, self._prescribers.count)
+        medicaid_fills = [fill for fill in fills if fill.is_medicaid]
+        medicaid_measures = self._zero_measures
+        if medicaid_fills:
+            medicaid_measures = measures_of(medicaid_fills, self._quarter, self._prescribers.count)
+        contributions: dict[Place, Number] = {(name, "all"): value for name, value in overall_measures.items()}
+        return contributions | {(name, "medicaid"): value for name, value in medicaid_measures.items()}
 
-    def figures(self) -> Figures:
-        quarter, duty_from = self._quarter, self._policy.first_day
-        if not self._has_supplies:
+    def build_statistics(self) -> Figures:
+        """Return the result. Call this once, after the last page."""
+        quarter = self._quarter
+        if not self._has_fills_in_quarter:
             raise NotMeasurable(f"The store has no fills of {quarter}.", code="no_fills")
-        prescribers = list(self._prescribers.figures(has_reviews=duty_from <= quarter.last_on))
+        prescribers = list(self._prescribers.figures(has_reviews=self._reviews_start_on <= quarter.last_on))
         for prescriber in prescribers:
             if prescriber.reviews_needed:
-                has_all = prescriber.reviews_made == prescriber.reviews_needed
+                made_all = prescriber.reviews_made == prescriber.reviews_needed
                 self._totals.add(
-                    {("prescribers_needing_reviews", "all"): 1, ("prescribers_with_all_reviews", "all"): has_all}
+                    {("prescribers_needing_reviews", "all"): 1, ("prescribers_with_all_reviews", "all"): made_all}
                 )
         cells = self._totals.cells()
-        # Until the end, nobody knew which numbers are one prescriber's, and so need one review between them.
+        # Only now is it known which identifiers belong to one prescriber, and so need only one review between them.
         for name in ("reviews_needed", "reviews_made"):
             total = sum(getattr(prescriber, name) or 0 for prescriber in prescribers)
             cells[name, "all"] = cells[name, "all"]._replace(value=total)
-        notes, unknown = self._gaps()
-        cells |= {place: Cell(None) for place in cells if place[0] in unknown}
+        notes, unknown_measures = self._describe_missing_data()
+        cells |= {(name, column): Cell(value=None) for name, column in cells if name in unknown_measures}
         return Figures(
-            quarter,
-            cells,
-            prescribers,
-            notes,
-            [*self._hints()],
-            is_partial=bool(self._empty_months(quarter)),
+            quarter=quarter,
+            cells=cells,
+            prescribers=prescribers,
+            notes=notes,
+            hints=list(self._build_operator_hints()),
+            is_partial=bool(self._find_empty_months(quarter)),
             may_lack_reviews=self._may_lack_reviews(),
         )
 
     def _may_lack_reviews(self) -> bool:
+        """Return whether imported prescriptions count, because no start date (``begins_on``) leaves them out."""
         return self._has_imported_duties and self._policy.begins_on is None
 
-    def _gaps(self) -> tuple[list[str], list[str]]:
-        """Return what the store lacks as sentences, and the measures that are therefore unknown."""
-        quarter, duty_from = self._quarter, self._policy.first_day
+    def _describe_missing_data(self) -> tuple[list[str], list[str]]:
+        """Return sentences about the data that is missing, and the measures that are therefore unknown."""
+        quarter = self._quarter
+        start_on = self._reviews_start_on
         notes: list[str] = []
-        unknown: list[str] = []
-        if empty := self._empty_months(quarter):
-            notes.append(f"The store lacks the fills of {joined(empty)}. The figures cover only a part of {quarter}.")
-        if len(self._empty_months(quarter.previous)) == _MONTHS:
+        unknown_measures: list[str] = []
+        if months := self._find_empty_months(quarter):
+            notes.append(f"The store lacks the fills of {joined(months)}. The figures cover only a part of {quarter}.")
+        if len(self._find_empty_months(quarter.previous)) == _MONTHS_PER_QUARTER:
             notes.append(f"The store lacks the fills of {quarter.previous}. Measures that look back at it are unknown.")
-            unknown += _LOOKING_BACK
-        if duty_from > quarter.last_on:
-            notes.append(f"Reviews are recorded here from {duty_from} on. Those of {quarter} are unknown.")
-            unknown += (measure.name for measure in MEASURES if measure.is_about_reviews)
-        elif duty_from > quarter.first_on:
-            notes.append(f"Reviews count only for prescriptions written from {duty_from} on.")
-        return notes, unknown
+            unknown_measures += _LOOKBACK_MEASURES
+        if start_on > quarter.last_on:
+            notes.append(f"Reviews are recorded here from {start_on} on. Those of {quarter} are unknown.")
+            unknown_measures += (measure.name for measure in MEASURES if measure.is_about_reviews)
+        elif start_on > quarter.first_on:
+            notes.append(f"Reviews count only for prescriptions written from {start_on} on.")
+        return notes, unknown_measures
 
-    def _hints(self) -> Iterator[str]:
-        if 0 < len(empty := self._empty_months(self._quarter.previous)) < _MONTHS:
-            yield f"The store lacks the fills of {joined(empty)}, at which {joined(_LOOKING_BACK)} may look back."
+    def _build_operator_hints(self) -> Iterator[str]:
+        months = self._find_empty_months(self._quarter.previous)
+        if 0 < len(months) < _MONTHS_PER_QUARTER:
+            yield f"The store lacks the fills of {joined(months)}, at which {joined(_LOOKBACK_MEASURES)} may look back."
         if self._may_lack_reviews():
             yield (
                 "Imported prescriptions count as not reviewed unless their reviews were imported too. "
                 "Set PMP_PROGRAMME__BEGINS_ON to leave them out."
             )
 
-    def _empty_months(self, quarter: Quarter) -> list[str]:
-        first, fullest = month_of(quarter.first_on.isoformat()), max(self._months.values())
-        empty = (month for month in range(first, first + _MONTHS) if self._months[month] * _STRAY_SHARE < fullest)
-        return [f"{month // 100}-{month % 100:02}" for month in empty]
+    def _find_empty_months(self, quarter: Quarter) -> list[str]:
+        """Return the quarter's months that have almost no records, in the form ``2026-07``."""
+        first_month = month_of(quarter.first_on.isoformat())
+        highest_count = max(self._records_by_month.values())
+        empty_months = []
+        for month in range(first_month, first_month + _MONTHS_PER_QUARTER):
+            if self._records_by_month[month] * _EMPTY_MONTH_RATIO < highest_count:
+                year, month_number = divmod(month, 100)
+                empty_months.append(f"{year}-{month_number:02}")
+        return empty_months

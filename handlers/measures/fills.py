@@ -1,4 +1,9 @@
-"""Say what one record means for a quarter (rule 126). A supply starts on the day filled, and never waits for another."""
+"""Turn a patient's dispensation records into the fills that the quarterly measures count (rule 126).
+
+A fill's supply starts on the day it was filled, even if an earlier supply has not run out. A ``Supply`` is a record with its
+drugs and days' supply looked up. An ``Original`` is the record as the pharmacy sent it: call it with the code of a field in the
+ASAP reporting format to get that field. A review is a prescriber's required check of the patient's prescription history.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +25,12 @@ from store.dispensing.extracts import IMPORTED
 from store.measures.reading import Stored
 from store.reviews.treatments import RecordKey
 
-_MEDICAID: Final = "02"
+_MEDICAID_PAYMENT_TYPE: Final = "02"
+_PATIENT_STATE_FIELD: Final = "PAT15"
 
 
 class Duty(NamedTuple):
-    """What rule 51 says about a record of Schedule II to V. Only a prescription written in the quarter needs a review."""
+    """The review status of a Schedule II to V record (rule 51). Only a prescription written in the quarter needs a review."""
 
     needs_review: bool
     is_reviewed: bool
@@ -35,11 +41,19 @@ class Fill:
     """One fill of a person.
 
     Args:
+        prescriber: The prescriber's identifier, usually a DEA number.
+        dispenser: The pharmacy's identifier.
+        written_on: The date of the prescription, in ISO format.
         first_day: The day filled. Days are counted from the quarter's first, which is 0.
         days: The days that it is known to cover, from ``first_day`` on.
         covered: Those of them that lie in the quarter.
-        mme: Of one day. It is 0 if it is unknown, and then ``is_not_assessed`` is set.
+        is_in_quarter: Whether it was filled in the quarter.
+        is_of_state: Whether the patient lives in the program's state. A missing state counts as that one.
+        is_imported: Whether it was imported from the program's earlier system.
+        is_opioid: Whether it has an opioid other than buprenorphine or a clinic's methadone.
+        mme: The daily dose in morphine milligram equivalents. If that is unknown, it is 0 and ``is_not_assessed`` is set.
         is_not_assessed: Whether it may reach into the quarter, and something that is unknown about it could change a measure.
+        duty: Its review status. None if it is not scheduled, or was filled before the quarter.
     """
 
     prescriber: str
@@ -65,27 +79,39 @@ class Fill:
 def fills_of(
     records: Sequence[Stored], known: Knowledge, duties: Mapping[RecordKey, Duty], quarter: Quarter, state: str
 ) -> list[Fill]:
-    """Return the fills in the records of one patient, without those of animals."""
-    read = [(stored, read_original(stored.original)) for stored in records]
-    read = [(stored, original) for stored, original in read if animal_in(stored.species, original) is None]
-    supplies = [
-        supply_of(stored.record, stored.original, original, known, marks=stored.marks) for stored, original in read
-    ]
-    if any(supply.is_doubted for supply in supplies):  # its dose depends on the fills before it
-        paced = {supply.key: supply for supply in with_refills(supplies)}
-        supplies = [paced[supply.key] for supply in supplies]
+    """Return the fills in the records of one patient, without those for animals. ``known`` has the records' drugs."""
+    human_records = []
+    supplies = []
+    for stored in records:
+        original = read_original(stored.original)
+        if animal_in(stored.species, original) is None:
+            human_records.append((stored, original))
+            supplies.append(supply_of(stored.record, stored.original, original, known, marks=stored.marks))
+    if any(supply.is_doubted for supply in supplies):
+        # The dose of a questionable fill, such as 900 tablets for 3 days, depends on the fills before it.
+        adjusted_supplies = {supply.key: supply for supply in with_refills(supplies)}
+        supplies = [adjusted_supplies[supply.key] for supply in supplies]
     return [
-        _fill(stored, original, supply, duties.get(supply.key), quarter, state)
-        for (stored, original), supply in zip(read, supplies, strict=True)
+        _build_fill(stored, original, supply, duties.get(supply.key), quarter, state)
+        for (stored, original), supply in zip(human_records, supplies, strict=True)
     ]
 
 
-def _fill(stored: Stored, original: Original, supply: Supply, duty: Duty | None, quarter: Quarter, state: str) -> Fill:
-    first_day, days, length = (supply.filled_on - quarter.first_on).days, max(supply.days, 1), quarter.days
-    has_opioid, has_long_acting, has_buprenorphine = _contents(supply.drugs)
-    is_opioid, is_benzodiazepine = has_opioid and not supply.is_clinic_methadone, supply.holds("benzodiazepine")
+def _build_fill(
+    stored: Stored, original: Original, supply: Supply, duty: Duty | None, quarter: Quarter, state: str
+) -> Fill:
+    first_day = (supply.filled_on - quarter.first_on).days
+    days = max(supply.days, 1)
+    has_opioid, has_long_acting, has_buprenorphine = _classify_drugs(supply.drugs)
+    is_opioid = has_opioid and not supply.is_clinic_methadone
+    is_benzodiazepine = supply.holds("benzodiazepine")
     mme = daily_mme(supply) if is_opioid else Decimal(0)
-    is_unsure = supply.is_unknown or mme is None or ((is_opioid or is_benzodiazepine) and not supply.has_days)
+
+    lacks_days_supply = (is_opioid or is_benzodiazepine) and not supply.has_days
+    is_drug_unknown = supply.is_unknown
+    is_incomplete = is_drug_unknown or mme is None or lacks_days_supply
+    longest_possible_days = supply.days_supply or UNKNOWN_DAYS_MAX
+    may_reach_quarter = -longest_possible_days < first_day < quarter.days
     return Fill(
         prescriber=supply.prescriber,
         dispenser=stored.record.dispenser,
@@ -93,24 +119,24 @@ def _fill(stored: Stored, original: Original, supply: Supply, duty: Duty | None,
         original=original,
         first_day=first_day,
         days=days,
-        covered=range(max(first_day, 0), min(first_day + days, length)),
-        is_in_quarter=0 <= first_day < length,
-        is_of_state=original("PAT15").upper() in ("", state),
-        is_medicaid=stored.payment_type == _MEDICAID,
-        is_imported=IMPORTED in stored.marks,
+        covered=range(max(first_day, 0), min(first_day + days, quarter.days)),
+        is_in_quarter=0 <= first_day < quarter.days,
+        is_of_state=original(_PATIENT_STATE_FIELD).upper() in ("", state),
+        is_medicaid=stored.payment_type == _MEDICAID_PAYMENT_TYPE,
+        is_imported=IMPORTED in stored.marks,  # ``marks`` has the record's flags
         is_opioid=is_opioid,
         is_long_acting=is_opioid and has_long_acting,
         is_benzodiazepine=is_benzodiazepine,
         is_buprenorphine=has_buprenorphine,
         mme=mme or Decimal(0),
-        is_not_assessed=is_unsure and -(supply.days_supply or UNKNOWN_DAYS_MAX) < first_day < length,
+        is_not_assessed=is_incomplete and may_reach_quarter,
         duty=duty,
     )
 
 
 @lru_cache(maxsize=4096)
-def _contents(drugs: tuple[Drug, ...]) -> tuple[bool, bool, bool]:
-    """Tell whether there is an opioid other than buprenorphine, a long-acting one, and buprenorphine."""
+def _classify_drugs(drugs: tuple[Drug, ...]) -> tuple[bool, bool, bool]:
+    """Return whether there is an opioid other than buprenorphine, a long-acting one, and buprenorphine."""
     opioids = [drug for drug in drugs if drug.drug_class == "opioid" and not is_buprenorphine(drug)]
     return bool(opioids), any(map(_is_long_acting, opioids)), any(map(is_buprenorphine, drugs))
 

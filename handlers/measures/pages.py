@@ -1,9 +1,14 @@
-"""Read whole patients for a quarter, a page at a time: their records, their drugs, and the reviews that they needed."""
+"""Read a quarter's data a page of patients at a time: their records, their drugs, and the reviews that they needed.
+
+Records are sorted by patient key. A key is usually one patient, but staff can merge several keys into one patient, or split a
+key among several. A ``PatientLookup`` says which patient a record belongs to. A review is a prescriber's required check of the
+patient's prescription history. A month is written as a number, such as 202607.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -27,14 +32,21 @@ from store.reviews import reviews, treatments
 from store.reviews.treatments import RecordKey, month_of
 
 _MONTH_RECORDS: Final = 300
-"""A page has so many records of each month, and so about 2,000 that count."""
+"""A page has up to about this many records of each month, which makes about 2,000 that count."""
 
 _ByPatient = Mapping[str, Sequence[Stored]]
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """The records of some patients. ``end`` is the first patient key of the next page."""
+    """The data of some patients.
+
+    Attributes:
+        patients: The records of each patient.
+        known: The drugs that those records name.
+        duties: For each record of a scheduled drug, whether it needed a review and got one.
+        end: The first patient key of the next page.
+    """
 
     patients: Sequence[Sequence[Stored]]
     known: Knowledge
@@ -43,77 +55,118 @@ class Page:
 
 
 def reach_of(quarter: Quarter) -> date:
-    """Return the first day of a fill that is read for a quarter."""
+    """Return the earliest fill date that is read for a quarter."""
     return quarter.first_on - DAY * REACH_DAYS
 
 
 async def window_of(tx: Transaction, quarter: Quarter) -> Window:
-    """Return what is read: all fills of this quarter and the one before, and older ones that may reach the days that count."""
-    looks_back_to = quarter.first_on - DAY * NEW_AFTER_DAYS
-    days_by_month = {}
+    """Return which fills to read: all of this quarter and the previous one, and older ones that last long enough to count."""
+    lookback_start = quarter.first_on - DAY * NEW_AFTER_DAYS
+    first_complete_month = month_of(quarter.previous.first_on.isoformat())
+    earliest_month = month_of(reach_of(quarter).isoformat())
+    min_days_supply_by_month = {}
     for month in await treatments.months(tx):
-        if month >= month_of(quarter.previous.first_on.isoformat()):
-            days_by_month[month] = 0
-        elif month >= month_of(reach_of(quarter).isoformat()):
-            year, number = divmod(month, 100)
-            days_by_month[month] = (looks_back_to - date(year + number // 12, number % 12 + 1, 1)).days
-    return Window(quarter.first_on, quarter.last_on, days_by_month)
+        if month >= first_complete_month:
+            min_days_supply_by_month[month] = 0
+        elif month >= earliest_month:
+            min_days_supply_by_month[month] = (lookback_start - _find_next_month_start(month)).days
+    return Window(quarter.first_on, quarter.last_on, min_days_supply_by_month)
+
+
+def _find_next_month_start(month: int) -> date:
+    """Return the first day after a month."""
+    year, month_number = divmod(month, 100)
+    return date(year + 1, 1, 1) if month_number == 12 else date(year, month_number + 1, 1)
 
 
 async def read_page(tx: Transaction, window: Window, first: str, policy: Policy) -> Page:
-    """Return the patients from a key on. One who has several keys is on the page of the first that has records."""
-    end = await reading.page_end(tx, window, first, limit=_MONTH_RECORDS)
-    records = await _read_records(tx, window, {first: end})
+    """Return the page of patients that starts at the patient key ``first``."""
+    end_key = await reading.page_end(tx, window, first, limit=_MONTH_RECORDS)
+    records = await _read_records(tx, window, {first: end_key})
     keys = {stored.record.patient_key for stored in records}
-    shared = await patients.merged_or_told_apart(tx, keys)
-    alone = PatientLookup.each_alone(keys - shared)
-    groups = [(alone, _by_patient(alone, records))]
-    if shared:
-        whose = await concerned_by(tx, shared)
-        found = _by_patient(whose, await _read_records(tx, window, {key: f"{key}0" for key in whose.keys}))
-        first_keys = {patient: min(stored.record.patient_key for stored in own) for patient, own in found.items()}
-        groups.append((whose, {patient: own for patient, own in found.items() if first_keys[patient] in shared}))
+    merged_or_split_keys = await patients.merged_or_told_apart(tx, keys)
+    simple_lookup = PatientLookup.each_alone(keys - merged_or_split_keys)  # each of these keys is one patient
+    groups = [(simple_lookup, _group_by_patient(simple_lookup, records))]
+    if merged_or_split_keys:
+        groups.append(await _read_merged_or_split_patients(tx, window, merged_or_split_keys))
+
     duties: dict[RecordKey, Duty] = {}
-    for lookup, by_patient in groups:
-        duties |= await _duties(tx, lookup, by_patient, window, policy)
-    everyone = [own for _, by_patient in groups for own in by_patient.values()]
-    products = {product for own in everyone for stored in own for product in stored.record.products}
-    return Page(everyone, await drugs.knowledge_of(tx, products), duties, end)
+    record_lists: list[Sequence[Stored]] = []
+    for lookup, records_by_patient in groups:
+        duties |= await _determine_review_duties(tx, lookup, records_by_patient, window, policy)
+        record_lists += records_by_patient.values()
+    ndcs = {ndc for patient_records in record_lists for stored in patient_records for ndc in stored.record.products}
+    known_drugs = await drugs.knowledge_of(tx, ndcs)
+    return Page(patients=record_lists, known=known_drugs, duties=duties, end=end_key)
+
+
+async def _read_merged_or_split_patients(
+    tx: Transaction, window: Window, page_keys: Set[str]
+) -> tuple[PatientLookup, _ByPatient]:
+    """Read all records of the patients behind these keys, including those under keys of other pages.
+
+    A patient with several keys is counted once, on the page of the first key that has records.
+    """
+    lookup = await concerned_by(tx, page_keys)
+    single_key_ranges = {key: f"{key}0" for key in lookup.keys}  # the end of a range is exclusive
+    records = await _read_records(tx, window, single_key_ranges)
+    records_by_patient = {}
+    for patient, patient_records in _group_by_patient(lookup, records).items():
+        first_key = min(stored.record.patient_key for stored in patient_records)
+        if first_key in page_keys:
+            records_by_patient[patient] = patient_records
+    return lookup, records_by_patient
 
 
 async def _read_records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[Stored]:
-    """Return the records in ranges of patient keys. One that is an account's by NPI has that account's number (rule 21)."""
+    """Return the records in ranges of patient keys, which map each first key to its end.
+
+    A record that belongs to an account by the prescriber's National Provider Identifier gets that account's number (rule 21).
+    """
     stored_records = await reading.records(tx, window, ranges)
     records = await attribute_by_npi(tx, [stored.record for stored in stored_records])
     return [stored._replace(record=record) for stored, record in zip(stored_records, records, strict=True)]
 
 
-def _by_patient(whose: PatientLookup, records: Iterable[Stored]) -> _ByPatient:
-    by_patient = defaultdict(list)
+def _group_by_patient(lookup: PatientLookup, records: Iterable[Stored]) -> _ByPatient:
+    records_by_patient = defaultdict(list)
     for stored in records:
-        if patient := whose.owner_of(stored.record):
-            by_patient[patient].append(stored)
-    return by_patient
+        if patient := lookup.owner_of(stored.record):
+            records_by_patient[patient].append(stored)
+    return records_by_patient
 
 
-async def _duties(
-    tx: Transaction, whose: PatientLookup, by_patient: _ByPatient, window: Window, policy: Policy
+async def _determine_review_duties(
+    tx: Transaction, lookup: PatientLookup, records_by_patient: _ByPatient, window: Window, policy: Policy
 ) -> dict[RecordKey, Duty]:
-    """Judge the scheduled records as the projection does, but on the reviews as they are now, which it may not have read."""
-    first_on, last_on = window.first_on.isoformat(), window.last_on.isoformat()
-    records = ((patient, stored.record) for patient, own in by_patient.items() for stored in own)
-    scheduled = await with_schedules(tx, (owned for owned in records if owned[1].filled_on >= first_on))
-    since = {patient: plus(first_on, -policy.review_window_days) for patient, _, _ in scheduled}
-    reviewed = defaultdict(set)
-    for review in await reviews.since(tx, whose.by_key(since)):
-        for patient in whose.reviewed_patients(review):
-            for number in review.numbers:
-                reviewed[patient, number].add(review.reviewed_on)
+    """Return whether each record of a scheduled drug needed a review, and whether it got one.
+
+    This applies the same rules as the projection, but to the current reviews, which the projection may not have read yet.
+    """
+    first_on = window.first_on.isoformat()
+    last_on = window.last_on.isoformat()
+    recent_records = (
+        (patient, stored.record)
+        for patient, patient_records in records_by_patient.items()
+        for stored in patient_records
+        if stored.record.filled_on >= first_on
+    )
+    scheduled_records = await with_schedules(tx, recent_records)  # leaves out drugs without a schedule
+
+    earliest_review_on = {patient: plus(first_on, -policy.review_window_days) for patient, _, _ in scheduled_records}
+    review_dates = defaultdict(set)
+    for review in await reviews.since(tx, lookup.by_key(earliest_review_on)):
+        for patient in lookup.reviewed_patients(review):
+            for prescriber in review.numbers:
+                review_dates[patient, prescriber].add(review.reviewed_on)
+
     duties = {}
-    for patient, record, schedule in scheduled:
-        course, days = course_of(patient, record, schedule, policy), reviewed.get((patient, record.prescriber))
+    for patient, record, schedule in scheduled_records:
+        # A course of treatment starts out without reviews. Its ``missed`` is the date of a prescription that lacks one.
+        course = course_of(patient, record, schedule, policy)
+        dates = review_dates.get((patient, record.prescriber))
         duties[record.key] = Duty(
             needs_review=bool(record.prescriber) and first_on <= course.missed <= last_on,
-            is_reviewed=days is not None and not with_reviews(course, days, policy).missed,
+            is_reviewed=dates is not None and not with_reviews(course, dates, policy).missed,
         )
     return duties

@@ -1,7 +1,11 @@
-"""Add up the figures of each prescriber, whose several numbers count as one (rules 102, 107, 126).
+"""Add up the quarterly statistics of each prescriber, whose several numbers count as one (rules 102, 107, 126).
 
-Whether a number is an account's is known only at the end, when all fills have been compared with the account's name. So each
-number is counted alone, and an account keeps only what its numbers have counted twice.
+A number is the identifier under which a pharmacy reports a prescriber, usually a DEA number. A user's account may list several.
+A review is a prescriber's required check of a patient's prescription history, and a fill's ``duty`` says whether it needed one.
+
+Whether a number really belongs to an account is known only at the end, when all fills have been compared with the account's
+name. So each number is counted separately, and an account keeps only what its numbers have counted twice. For example, a
+patient with opioids under both of an account's numbers counts once for each, and one is subtracted at the end.
 """
 
 from __future__ import annotations
@@ -11,7 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from functools import lru_cache
 from operator import add, sub
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from handlers.measures.fills import Fill
 from handlers.measures.patients import covered_days, mme_of
@@ -21,10 +25,16 @@ from handlers.reviews.attribution import read_prescriber
 from handlers.reviews.shared_numbers import SharedNumber, can_be_shared
 from store.measures.reading import Account
 
+# Fields of the record as the pharmacy sent it (``Fill.original``), in the ASAP reporting format.
+_LAST_NAME_FIELD: Final = "PRE05"
+_FIRST_NAME_FIELD: Final = "PRE06"
+
 _is_similar_name = lru_cache(maxsize=4096)(is_similar_name)
 
 
 class _Counts(NamedTuple):
+    """The fields of ``PrescriberFigures`` that can be added up."""
+
     scheduled_fills: int = 0
     reviews_needed: int = 0
     reviews_made: int = 0
@@ -42,72 +52,80 @@ class _Counts(NamedTuple):
 
 
 class Prescribers:
-    """The figures of all prescribers so far."""
+    """The running statistics of all prescribers."""
 
     def __init__(self, accounts: Iterable[Account]) -> None:
-        self._accounts: dict[str, list[Account]] = {}
+        self._accounts_by_number: dict[str, list[Account]] = {}
         for account in accounts:
             for number in account.numbers:
-                self._accounts.setdefault(number, []).append(account)
-        self._counts: dict[str, _Counts] = defaultdict(_Counts)
+                self._accounts_by_number.setdefault(number, []).append(account)
+        self._counts_by_number: dict[str, _Counts] = defaultdict(_Counts)
         self._counted_twice: dict[str, _Counts] = defaultdict(_Counts)
         self._names: dict[str, str] = {}
-        self._votes: Counter[tuple[str, str]] = Counter()
-        """For an account and a number: the fills with the account's name, less those with another."""
+        self._name_votes: Counter[tuple[str, str]] = Counter()
+        """For an account and a number: the fills with the account's name, minus those with another name."""
         self._shared_numbers: dict[str, SharedNumber] = {}
 
     def separate_shared_numbers(self, fills: Iterable[Fill]) -> None:
         """Give the fills of different prescribers under one unregistered DEA number different identifiers (rule 21)."""
         for fill in fills:
             number = fill.prescriber
-            if can_be_shared(number) and number not in self._accounts:
+            if can_be_shared(number) and number not in self._accounts_by_number:
                 if number not in self._shared_numbers:
                     self._shared_numbers[number] = SharedNumber(number)
                 fill.prescriber = self._shared_numbers[number].identify(read_prescriber(fill.original))
 
     def add(self, fills: Iterable[Fill]) -> tuple[int, int]:
         """Add the fills of one patient. Return how many reviews they needed, and how many were made."""
-        by_number: dict[str, list[Fill]] = defaultdict(list)
+        fills_by_number: dict[str, list[Fill]] = defaultdict(list)
         for fill in fills:
+            # A fill matters if its supply covers days of the quarter, may do so, or needed a review in it.
             if fill.covered or fill.is_not_assessed or (fill.duty and fill.duty.needs_review):
-                by_number[fill.prescriber].append(fill)
-        counts = {number: _counts_of(own) for number, own in by_number.items()}
+                fills_by_number[fill.prescriber].append(fill)
+
+        patient_counts = {}
         numbers_by_account: dict[str, list[str]] = defaultdict(list)
-        for number, own in by_number.items():
-            self._counts[number] = self._counts[number].plus(counts[number])
-            names = (f"{fill.original('PRE06')} {fill.original('PRE05')}".strip() for fill in own)
-            self._names[number] = max(self._names.get(number, ""), *names)  # the same in any order of records
-            for account in self._accounts.get(number, ()):
-                self._votes[account.account_id, number] += sum(1 if _has_name_of(fill, account) else -1 for fill in own)
+        for number, number_fills in fills_by_number.items():
+            patient_counts[number] = _count_fills(number_fills)
+            self._counts_by_number[number] = self._counts_by_number[number].plus(patient_counts[number])
+            # Taking the maximum gives the same name in any order of records.
+            self._names[number] = max(self._names.get(number, ""), *map(_read_prescriber_name, number_fills))
+            for account in self._accounts_by_number.get(number, ()):
+                votes = sum(1 if _has_account_name(fill, account) else -1 for fill in number_fills)
+                self._name_votes[account.account_id, number] += votes
                 numbers_by_account[account.account_id].append(number)
+
         for account_id, numbers in numbers_by_account.items():
             if len(numbers) > 1:
-                together = _counts_of([fill for number in numbers for fill in by_number[number]])
-                twice = _sum(counts[number] for number in numbers).minus(together)
-                self._counted_twice[account_id] = self._counted_twice[account_id].plus(twice)
-        total = _sum(counts.values())
+                account_fills = [fill for number in numbers for fill in fills_by_number[number]]
+                counted_separately = _sum_counts(patient_counts[number] for number in numbers)
+                excess = counted_separately.minus(_count_fills(account_fills))
+                self._counted_twice[account_id] = self._counted_twice[account_id].plus(excess)
+        total = _sum_counts(patient_counts.values())
         return total.reviews_needed, total.reviews_made
 
     def count(self, fills: Sequence[Fill]) -> int:
-        """Return the number of prescribers in the fills of one patient. A number is an account's if a fill has its name."""
-        owners = {
+        """Return how many prescribers one patient's fills have. A number belongs to an account if a fill has its name."""
+        account_row_by_number = {
             fill.prescriber: account.no
             for fill in fills
-            for account in self._accounts.get(fill.prescriber, ())
-            if _has_name_of(fill, account)
+            for account in self._accounts_by_number.get(fill.prescriber, ())
+            if _has_account_name(fill, account)
         }
-        return len({owners.get(fill.prescriber, fill.prescriber) for fill in fills if fill.prescriber})
+        numbers = {fill.prescriber for fill in fills if fill.prescriber}
+        prescribers = {account_row_by_number.get(number, number) for number in numbers}
+        return len(prescribers)
 
     def figures(self, *, has_reviews: bool) -> Iterator[PrescriberFigures]:
-        """Yield each prescriber. Every number is in one row, also if two accounts have it."""
-        left = set(self._counts)
-        for number in sorted(left):
-            if number not in left:
+        """Yield the statistics of each prescriber. Every number is in one row, even if two accounts list it."""
+        unassigned_numbers = set(self._counts_by_number)
+        for number in sorted(unassigned_numbers):
+            if number not in unassigned_numbers:
                 continue
-            account = next((account for account in self._accounts.get(number, ()) if self._owns(account, left)), None)
-            numbers = sorted(left.intersection(account.numbers)) if account else [number]
-            left.difference_update(numbers)
-            counts = _sum(self._counts[own] for own in numbers)
+            account = self._find_owner(number, unassigned_numbers)
+            numbers = sorted(unassigned_numbers.intersection(account.numbers)) if account else [number]
+            unassigned_numbers.difference_update(numbers)
+            counts = _sum_counts(self._counts_by_number[own_number] for own_number in numbers)
             if account:
                 counts = counts.minus(self._counted_twice.get(account.account_id, _Counts()))
             if any(counts):
@@ -125,27 +143,40 @@ class Prescribers:
                     not_assessed_fills=counts.not_assessed_fills,
                 )
 
-    def _owns(self, account: Account, left: set[str]) -> bool:
-        """Tell whether no number of an account is in another row, or has mostly another name (rule 102)."""
-        used = (number for number in account.numbers if number in self._counts)
-        return all(number in left and self._votes[account.account_id, number] >= 0 for number in used)
+    def _find_owner(self, number: str, unassigned_numbers: set[str]) -> Account | None:
+        """Return the first account with this number that can claim all of its numbers that have fills.
+
+        It cannot claim a number that is in another row already, or whose fills mostly have another name (rule 102).
+        """
+        for account in self._accounts_by_number.get(number, ()):
+            used_numbers = self._counts_by_number.keys() & account.numbers
+            names_agree = all(self._name_votes[account.account_id, used_number] >= 0 for used_number in used_numbers)
+            if names_agree and used_numbers <= unassigned_numbers:
+                return account
+        return None
 
 
-def _has_name_of(fill: Fill, account: Account) -> bool:
-    return _is_similar_name(account.approved_name, fill.original("PRE05"))
+def _read_prescriber_name(fill: Fill) -> str:
+    return f"{fill.original(_FIRST_NAME_FIELD)} {fill.original(_LAST_NAME_FIELD)}".strip()
 
 
-def _sum(counts: Iterable[_Counts]) -> _Counts:
-    return _Counts(*map(sum, zip(*counts, strict=True)))
+def _has_account_name(fill: Fill, account: Account) -> bool:
+    """Return whether the prescriber's last name on the fill resembles the one with which the account was approved."""
+    return _is_similar_name(account.approved_name, fill.original(_LAST_NAME_FIELD))
 
 
-def _counts_of(fills: Sequence[Fill]) -> _Counts:
-    """Count the fills of one patient and prescriber. All fills that were written on one day need one review."""
+def _sum_counts(counts: Iterable[_Counts]) -> _Counts:
+    values_by_field = zip(*counts, strict=True)
+    return _Counts(*map(sum, values_by_field))
+
+
+def _count_fills(fills: Sequence[Fill]) -> _Counts:
+    """Count the fills of one patient and prescriber. All prescriptions that were written on one day need one review."""
     opioids = [fill for fill in fills if fill.is_opioid]
-    days = covered_days(opioids).bit_count()
+    days = covered_days(opioids).bit_count()  # one bit for each day
     duties = [(fill.written_on, fill.duty.is_reviewed) for fill in fills if fill.duty and fill.duty.needs_review]
     return _Counts(
-        scheduled_fills=sum(fill.is_in_quarter for fill in fills if fill.duty),
+        scheduled_fills=sum(fill.is_in_quarter for fill in fills if fill.duty),  # only a scheduled drug has a duty
         reviews_needed=len({day for day, _ in duties}),
         reviews_made=len({day for day, is_reviewed in duties if is_reviewed}),
         opioid_patients=int(days > 0),

@@ -1,4 +1,8 @@
-"""Turn a quarter's exact figures into those of the page "Figures". Nothing that is hidden gets past here (rule 128)."""
+"""Turn a quarter's exact statistics into those that the portal publishes. No hidden value gets past here (rule 128).
+
+A cell is one measure in one column: ``all`` patients, or ``medicaid`` fills only. A small cell could reveal something about a
+few people, so it is published as ``HIDDEN``. A review is a prescriber's required check of a patient's prescription history.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +17,9 @@ from handlers.measures.tables import HIDDEN, UNKNOWN, cell_text, measures_csv
 from messages.lists.figures import ListedMeasure, ListedQuarter
 
 _QUARTERS_SHOWN: Final = 8  # so each quarter can be compared with the same one a year before
-_SHARE: Final = ListedMeasure(name="reviews_share", title="Share of reviews made in time", unit="percent")
+_REVIEW_SHARE: Final = ListedMeasure(name="reviews_share", title="Share of reviews made in time", unit="percent")
 LISTED_MEASURES: Final = (
-    _SHARE,
+    _REVIEW_SHARE,
     *(ListedMeasure(name=measure.name, title=measure.title, unit=measure.unit) for measure in MEASURES),
 )
 
@@ -29,13 +33,13 @@ def shown_quarters(today: date) -> list[Quarter]:
 
 
 def publish(figures: Figures, now: datetime) -> ListedQuarter:
-    """Return the figures with small cells hidden."""
-    everybody = _column(figures, "all")
+    """Return the statistics as text, with small cells hidden."""
+    all_patients = _format_column(figures, "all")
     return ListedQuarter(
         quarter=str(figures.quarter),
         computed_at=now,
-        all=everybody | _share_of_reviews(everybody),
-        medicaid=_column(figures, "medicaid"),
+        all=all_patients | _compute_review_share(all_patients),
+        medicaid=_format_column(figures, "medicaid"),
         notes=(*figures.notes, *figures.hints),
         csv=measures_csv(figures),
     )
@@ -43,19 +47,25 @@ def publish(figures: Figures, now: datetime) -> ListedQuarter:
 
 def percent(share: Fraction) -> str:
     """Return a share in percent, with at most one decimal. It is 0 only for none, and 100 only for all."""
-    rounded = round(share * 1000)
-    tenths = rounded if share in (0, 1) else min(max(rounded, 1), 999)
-    return f"{tenths / 10:g}"
+    tenths_of_percent = round(share * 1000)
+    if share not in (0, 1):
+        tenths_of_percent = min(max(tenths_of_percent, 1), 999)
+    return f"{tenths_of_percent / 10:g}"
 
 
-def _column(figures: Figures, wanted: Column) -> dict[str, str]:
-    return {name: cell_text(cell) for (name, column), cell in figures.cells.items() if column == wanted}
+def _format_column(figures: Figures, column: Column) -> dict[str, str]:
+    """Return the published text of each measure in one column, by the measure's name."""
+    return {name: cell_text(cell) for (name, cell_column), cell in figures.cells.items() if cell_column == column}
 
 
-def _share_of_reviews(published: Mapping[str, str]) -> dict[str, str]:
-    """Divide the published texts, not the exact figures: a share and one count would give the other away."""
-    made, needed = published["reviews_made"], published["reviews_needed"]
-    for gap in (UNKNOWN, HIDDEN):
-        if gap in (made, needed):
-            return {_SHARE.name: gap}
-    return {_SHARE.name: percent(Fraction(int(made), int(needed)))} if int(needed) else {}
+def _compute_review_share(published: Mapping[str, str]) -> dict[str, str]:
+    """Divide the published texts, not the exact values: a share and one count would give the other count away."""
+    reviews_made = published["reviews_made"]
+    reviews_needed = published["reviews_needed"]
+    for placeholder in (UNKNOWN, HIDDEN):
+        if placeholder in (reviews_made, reviews_needed):
+            return {_REVIEW_SHARE.name: placeholder}
+    if int(reviews_needed) == 0:
+        return {}
+    share = Fraction(int(reviews_made), int(reviews_needed))
+    return {_REVIEW_SHARE.name: percent(share)}

@@ -1,4 +1,4 @@
-"""Name the quarters of the calendar, and their days."""
+"""Calendar quarters: their names, such as ``2026-Q3``, and their first and last days."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final
 
 from messages.errors import Invalid
 
-_NAME: Final = re.compile(r"((?:19|20|21)[0-9]{2})-[Qq]([1-4])")
+_NAME: Final = re.compile(r"(?P<year>(?:19|20|21)[0-9]{2})-[Qq](?P<number>[1-4])")
 
 
 @dataclass(frozen=True, order=True)
@@ -25,16 +25,16 @@ class Quarter:
         """Read a name such as ``2026-Q3``.
 
         Raises:
-            Invalid: The text is no such name.
+            Invalid: The text is not the name of a quarter.
         """
-        name = _NAME.fullmatch(text)
-        if name is None:
+        match = _NAME.fullmatch(text)
+        if match is None:
             raise Invalid("The quarter must be a year and Q1 to Q4, such as 2026-Q3.")
-        return cls(int(name[1]), int(name[2]))
+        return cls(int(match["year"]), int(match["number"]))
 
     @classmethod
     def of(cls, day: date) -> Quarter:
-        """Return the quarter that has this day."""
+        """Return the quarter that contains this day."""
         return cls(day.year, (day.month + 2) // 3)
 
     def __str__(self) -> str:
@@ -48,7 +48,8 @@ class Quarter:
     @cached_property
     def last_on(self) -> date:
         """The last day."""
-        return date(self.year + self.number // 4, self.number % 4 * 3 + 1, 1) - timedelta(days=1)
+        next_quarter = Quarter(self.year + 1, 1) if self.number == 4 else Quarter(self.year, self.number + 1)
+        return next_quarter.first_on - timedelta(days=1)
 
     @cached_property
     def previous(self) -> Quarter:

@@ -1,4 +1,7 @@
-"""Refuse a quarter whose figures would be too low, because the store cannot know them yet (rule 126)."""
+"""Refuse to compute a quarter's statistics while they would be too low because data is still missing (rule 126).
+
+The statistics are read from the projection: a copy of the fills, sorted by patient, that the scheduler keeps up to date.
+"""
 
 from __future__ import annotations
 
@@ -17,25 +20,30 @@ from store.reviews import projection_progress
 
 
 async def check_ready(tx: Transaction, quarter: Quarter, policy: Policy, now: datetime) -> None:
-    """Raise ``NotMeasurable`` unless the quarter is over and all that has arrived for it can be read."""
+    """Raise ``NotMeasurable`` unless the quarter has ended and everything received for it can be read."""
     if policy.local_date(now) <= quarter.last_on:
         raise NotMeasurable(f"{quarter} is not over. Its last day is {quarter.last_on}.", code="not_over")
-    if await drugs.by_ndc(tx, ()) is None:
+    is_drug_table_empty = await drugs.by_ndc(tx, ()) is None
+    if is_drug_table_empty:
         raise NotMeasurable("The drug table is empty. Load it with `pmp drugs update`.", code="no_drugs")
-    complete_to, is_doubtful = await completeness(tx, None, now)
-    if is_doubtful and (policy.local_date(complete_to) <= quarter.last_on or await unprocessed.oldest_at(tx)):
-        raise _not_ready("Reports that may belong to the quarter wait for the workers.")
+    # Submissions are processed up to ``processed_until``. ``has_backlog`` means that some are held or unusually late.
+    processed_until, has_backlog = await completeness(tx, None, now)
+    if has_backlog and (policy.local_date(processed_until) <= quarter.last_on or await unprocessed.oldest_at(tx)):
+        raise _build_not_ready_error("Reports that may belong to the quarter wait for the workers.")
     await check_no_rebuild(tx)
-    passed_seq = (await projection_progress.progress(tx)).passed_seq
-    if await reading.has_unread(tx, passed_seq=passed_seq, from_on=reach_of(quarter), last_on=quarter.last_on):
-        raise _not_ready("The scheduler has not yet sorted all fills of the quarter by patient.")
+    progress = await projection_progress.progress(tx)  # ``passed_seq`` is the projection's cursor
+    has_unprojected_fills = await reading.has_unread(
+        tx, passed_seq=progress.passed_seq, from_on=reach_of(quarter), last_on=quarter.last_on
+    )
+    if has_unprojected_fills:
+        raise _build_not_ready_error("The scheduler has not yet sorted all fills of the quarter by patient.")
 
 
 async def check_no_rebuild(tx: Transaction) -> None:
-    """Raise ``NotMeasurable`` while the records of patients are deleted and computed again."""
+    """Raise ``NotMeasurable`` while the projection is being deleted and rebuilt."""
     if await reading.is_rebuilding(tx):
-        raise _not_ready("The patients' data is being rebuilt.")
+        raise _build_not_ready_error("The patients' data is being rebuilt.")
 
 
-def _not_ready(cause: str) -> NotMeasurable:
+def _build_not_ready_error(cause: str) -> NotMeasurable:
     return NotMeasurable(f"{cause} See `pmp status`, and try again later.", code="not_ready")

@@ -1,4 +1,8 @@
-"""List the measures, and hold what was counted for a quarter (rule 126)."""
+"""Define the quarterly measures, and the types that hold a quarter's statistics (rule 126).
+
+A fill is one dispensing of a prescription. A review is a prescriber's required check of a patient's prescription history. MME
+are morphine milligram equivalents, the common scale of opioid doses.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +15,16 @@ from handlers.measures.quarters import Quarter
 from messages.errors import Permanent
 
 Column = Literal["all", "medicaid"]
+"""Each measure is counted for all fills, and again for those that Medicaid paid for."""
 Number = int | Decimal
 
 
 class NotMeasurable(Permanent):
-    """The quarter has no true figures, or not yet. The code is ``not_over``, ``not_ready``, ``no_drugs`` or ``no_fills``."""
+    """The quarter cannot be measured, or not yet. The code is ``not_over``, ``not_ready``, ``no_drugs`` or ``no_fills``."""
 
 
 class Measure(NamedTuple):
-    """One row of the figures. ``part_of`` names the measures that count the same and more."""
+    """One row of the statistics. ``part_of`` names the broader measures, which include everything that this one counts."""
 
     name: str
     title: str
@@ -32,22 +37,30 @@ class Measure(NamedTuple):
         return self.unit in ("prescriptions", "prescribers")
 
 
-_PATIENTS, _DAYS = ("opioid_patients",), ("opioid_days",)
+_OPIOID_PATIENTS: Final = ("opioid_patients",)
+_OPIOID_DAYS: Final = ("opioid_days",)
 MEASURES: Final = (
     Measure("opioid_fills", "Opioid fills", "fills"),
     Measure("opioid_patients", "Patients with an opioid", "patients"),
     Measure("opioid_days", "Days with an opioid", "days"),
     Measure("mme", "Morphine milligram equivalents", "MME"),
-    Measure("high_dose_average", "At least 90 MME a day on average", "patients", ("high_dose_any_day", *_PATIENTS)),
-    Measure("high_dose_any_day", "At least 90 MME on any day", "patients", _PATIENTS),
-    Measure("opioid_overlap_days", "Days with two or more opioids", "days", _DAYS),
-    Measure("benzodiazepine_overlap_days", "Days with an opioid and a benzodiazepine", "days", _DAYS),
-    Measure("benzodiazepine_overlap_patients", "Patients with an opioid and a benzodiazepine", "patients", _PATIENTS),
-    Measure("long_acting_patients", "Patients with a long-acting opioid", "patients", _PATIENTS),
     Measure(
-        "long_acting_new", "New to opioids with a long-acting one", "patients", ("long_acting_patients", *_PATIENTS)
+        "high_dose_average", "At least 90 MME a day on average", "patients", ("high_dose_any_day", *_OPIOID_PATIENTS)
     ),
-    Measure("multiple_providers", "Opioids from 5 prescribers and 5 pharmacies", "patients", _PATIENTS),
+    Measure("high_dose_any_day", "At least 90 MME on any day", "patients", _OPIOID_PATIENTS),
+    Measure("opioid_overlap_days", "Days with two or more opioids", "days", _OPIOID_DAYS),
+    Measure("benzodiazepine_overlap_days", "Days with an opioid and a benzodiazepine", "days", _OPIOID_DAYS),
+    Measure(
+        "benzodiazepine_overlap_patients", "Patients with an opioid and a benzodiazepine", "patients", _OPIOID_PATIENTS
+    ),
+    Measure("long_acting_patients", "Patients with a long-acting opioid", "patients", _OPIOID_PATIENTS),
+    Measure(
+        "long_acting_new",
+        "New to opioids with a long-acting one",
+        "patients",
+        ("long_acting_patients", *_OPIOID_PATIENTS),
+    ),
+    Measure("multiple_providers", "Opioids from 5 prescribers and 5 pharmacies", "patients", _OPIOID_PATIENTS),
     Measure("buprenorphine_patients", "Patients with buprenorphine", "patients"),
     Measure("not_assessed_patients", "Patients who could not be fully assessed", "patients"),
     Measure("reviews_needed", "Reviews needed", "prescriptions"),
@@ -63,7 +76,7 @@ MEASURES: Final = (
 
 
 class Cell(NamedTuple):
-    """An exact figure; None if it cannot be known. With ``is_small``, it must not be published."""
+    """An exact value, or None if it is unknown. If ``is_small``, it concerns too few people to be published."""
 
     value: Number | None
     is_small: bool = False
@@ -71,14 +84,16 @@ class Cell(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PrescriberFigures:
-    """The figures of one prescriber, for all human patients wherever they live.
+    """The statistics of one prescriber, for all human patients wherever they live.
 
     Args:
-        numbers: Those under which fills were reported.
+        numbers: The prescriber's identifiers, such as DEA numbers, under which fills were reported.
         account_id: The open account that has these numbers. Empty if there is none, or if it fails the name check of rule 102.
         scheduled_fills: The fills of Schedule II to V in the quarter.
-        reviews_needed: None, like ``reviews_made``, for a quarter before the first day of duty.
-        opioid_days: The covered days of each patient, each once.
+        reviews_needed: None, like ``reviews_made``, for a quarter before reviews were recorded here.
+        opioid_days: The days on which a patient had an opioid, summed over patients. Overlapping fills count once.
+        mme: The total over those days.
+        not_assessed_fills: The fills whose drug, dose or days' supply is unknown.
     """
 
     numbers: tuple[str, ...]
@@ -96,11 +111,11 @@ class PrescriberFigures:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """All that was counted for a quarter.
+    """Everything that was counted for a quarter.
 
     Args:
         cells: By the measure's name and the column. The measures about reviews have only ``all``.
-        notes: Sentences that must stand beside the figures, because these cover only a part of the quarter or are unknown.
+        notes: Sentences that must accompany the statistics, because these cover only part of the quarter or are unknown.
         hints: Sentences for the operator, about a setting or earlier fills that may be missing.
         is_partial: Whether the store lacks the fills of one of the quarter's months.
         may_lack_reviews: Whether imported prescriptions count, whose reviews may be in the earlier system.

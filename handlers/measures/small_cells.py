@@ -1,4 +1,9 @@
-"""Add up the cells of the figures, and find those that would tell of a few people (rule 126)."""
+"""Add up the cells of the quarterly statistics, and find those that would reveal something about a few people (rule 126).
+
+A cell is one measure in one column (``all`` or ``medicaid``). It is small, and must not be published, if 1 to 10 people are
+behind it, or behind its difference from a parent cell: one that counts the same and more. For example, if 500 patients have
+an opioid and 495 of them have Medicaid, the 495 is hidden, because a reader could subtract it and learn about 5 people.
+"""
 
 from __future__ import annotations
 
@@ -9,51 +14,58 @@ from typing import Final, get_args
 from handlers.measures.results import MEASURES, Cell, Column, Measure, Number
 
 PEOPLE_MIN: Final = 11
-"""The cell suppression policy of CMS publishes no cell of 1 to 10 people."""
+"""The cell suppression policy of the Centers for Medicare & Medicaid Services publishes no cell of 1 to 10 people."""
 Place = tuple[str, Column]
+"""The key of a cell: the measure's name and the column."""
 
 
-def _wholes(measure: Measure, column: Column) -> list[Place]:
+def _list_parent_cells(measure: Measure, column: Column) -> list[Place]:
     """Return the cells from which a reader could subtract this one."""
-    wholes: list[Place] = [(name, column) for name in measure.part_of]
-    return wholes if column == "all" else [*wholes, (measure.name, "all")]
+    parents: list[Place] = [(broader_measure, column) for broader_measure in measure.part_of]
+    if column != "all":
+        parents.append((measure.name, "all"))
+    return parents
 
 
-_WHOLES: Final[Mapping[Place, list[Place]]] = {
-    (measure.name, column): _wholes(measure, column)
+_PARENT_CELLS: Final[Mapping[Place, list[Place]]] = {
+    (measure.name, column): _list_parent_cells(measure, column)
     for measure in MEASURES
     for column in get_args(Column)
-    if column == "all" or not measure.is_about_reviews
+    if column == "all" or not measure.is_about_reviews  # measures about reviews have no Medicaid column
 }
 
 
 class Totals:
-    """The sum of each cell, and how many people are behind it and behind its differences."""
+    """The sum of each cell, and how many people are behind it and behind its differences from its parents."""
 
     def __init__(self) -> None:
         self._sums: dict[Place, Number] = defaultdict(int)
         self._people: Counter[Place] = Counter()
-        self._differing: Counter[tuple[Place, Place]] = Counter()
+        # For a cell and one of its parents: how many people contribute different amounts to the two.
+        self._people_differing: Counter[tuple[Place, Place]] = Counter()
 
     def add(self, shares: Mapping[Place, Number]) -> None:
-        """Add one person. With a cell, ``shares`` has all the cells that it is a part of."""
-        for place, share in shares.items():
-            if share:
-                self._sums[place] += share
-                self._people[place] += 1
-            for whole in _WHOLES[place]:
-                if shares[whole] != share:
-                    self._differing[place, whole] += 1
+        """Add what one person contributes to each cell. With a cell, ``shares`` must have all of its parents."""
+        for cell_key, contribution in shares.items():
+            if contribution:
+                self._sums[cell_key] += contribution
+                self._people[cell_key] += 1
+            for parent_key in _PARENT_CELLS[cell_key]:
+                if shares[parent_key] != contribution:
+                    self._people_differing[cell_key, parent_key] += 1
 
     def cells(self) -> dict[Place, Cell]:
         """Return every cell. Zero is never small."""
-        return {place: Cell(self._sums[place], self._is_small(place)) for place in _WHOLES}
+        return {cell_key: Cell(self._sums[cell_key], self._is_small(cell_key)) for cell_key in _PARENT_CELLS}
 
-    def _is_small(self, place: Place) -> bool:
-        total, behind = self._sums[place], [self._people[place]]
-        for whole in _WHOLES[place]:
-            behind.append(self._differing[place, whole])
-            # Somebody may be new, or on a high average dose, by the Medicaid fills alone. Then people cancel each other out.
-            if isinstance(difference := self._sums[whole] - total, int):
-                behind.append(abs(difference))
-        return total > 0 and any(0 < people < PEOPLE_MIN for people in behind)
+    def _is_small(self, cell_key: Place) -> bool:
+        total = self._sums[cell_key]
+        group_sizes = [self._people[cell_key]]
+        for parent_key in _PARENT_CELLS[cell_key]:
+            group_sizes.append(self._people_differing[cell_key, parent_key])
+            # A patient may be new to opioids, or on a high average dose, by the Medicaid fills alone. People then cancel each
+            # other out, so the visible difference between two counts is checked too. A sum of doses is a Decimal, not a count.
+            difference = self._sums[parent_key] - total
+            if isinstance(difference, int):
+                group_sizes.append(abs(difference))
+        return total > 0 and any(0 < size < PEOPLE_MIN for size in group_sizes)

@@ -1,4 +1,8 @@
-"""Compute the figures of the administrators' page, and e-mail prescribers their own (rule 128)."""
+"""Scheduled jobs (sweeps) that compute the quarterly statistics for administrators, and email prescribers theirs (rule 128).
+
+A job is an async generator that yields after each piece of work. It reads through ``context.tx``, and ``change`` runs a
+function in a write transaction.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from messages.lists.figures import ListedQuarter
 from store.measures import figures
 
 _RECENT_QUARTERS: Final = 2  # most late reports and merges concern these, so they are computed each day
-_OLDER_DAYS: Final = 7
+_OLDER_QUARTER_REFRESH_DAYS: Final = 7
 _MAILING_DAY: Final = 15  # pharmacies have had two weeks to report and correct the quarter's last fills
 _CAVEAT: Final = "Reviews in the program's earlier system may be missing from these figures."
 
@@ -27,27 +31,29 @@ async def quarter_figures(context: Context) -> AsyncIterator[None]:
 
     A large quarter takes minutes. With one in each run, the other sweeps get their turn in between.
     """
-    quarter = await _next_due(context) if context.policy.figures_page else None
+    quarter = await _find_due_quarter(context) if context.policy.figures_page else None
     if quarter is None:
         return
     try:
-        published = publish(await _measure(context, quarter), context.now)
-    except NotMeasurable as gap:
-        if gap.code == "not_ready":  # this passes by itself, and earlier figures stay until then
+        published = publish(await _measure_quarter(context, quarter), context.now)
+    except NotMeasurable as error:
+        if error.code == "not_ready":  # this is temporary, and the earlier statistics stay in the meantime
             return
-        published = ListedQuarter(quarter=str(quarter), computed_at=context.now, notes=(str(gap),))
-    await change(context, lambda writing: figures.keep(writing.tx, published))
+        published = ListedQuarter(quarter=str(quarter), computed_at=context.now, notes=(str(error),))
+    await change(context, lambda write_context: figures.keep(write_context.tx, published))
     yield
 
 
-async def _next_due(context: Context) -> Quarter | None:
-    """Return the newest quarter whose figures are missing or old. Figures from the future came from a wrong clock."""
-    for place, quarter in enumerate(shown_quarters(context.today)):
-        kept = await figures.kept(context.tx, str(quarter))
-        if kept.computed_at is None:
+async def _find_due_quarter(context: Context) -> Quarter | None:
+    """Return the newest quarter whose statistics are missing or stale. A date in the future came from a wrong clock."""
+    for index, quarter in enumerate(shown_quarters(context.today)):
+        stored = await figures.kept(context.tx, str(quarter))
+        if stored.computed_at is None:
             return quarter
-        lasts_days = 1 if place < _RECENT_QUARTERS or kept.all is None else _OLDER_DAYS
-        if not 0 <= (context.today - context.policy.local_date(kept.computed_at)).days < lasts_days:
+        was_unmeasurable = stored.all is None  # ``all`` has the values for all patients
+        refresh_days = 1 if index < _RECENT_QUARTERS or was_unmeasurable else _OLDER_QUARTER_REFRESH_DAYS
+        age_days = (context.today - context.policy.local_date(stored.computed_at)).days
+        if not 0 <= age_days < refresh_days:
             return quarter
     return None
 
@@ -58,36 +64,42 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
 
     If that day is missed, or the figures are not true yet, each later day tries again until the next quarter ends.
     """
-    policy, today, present = context.policy, context.today, Quarter.of(context.today)
-    quarter = present.previous
-    is_due = today >= present.first_on.replace(day=_MAILING_DAY) and quarter.first_on >= policy.first_day
-    if not (policy.figures_email and is_due) or await figures.is_mailed(context.tx, str(quarter)):
+    policy = context.policy
+    today = context.today
+    current_quarter = Quarter.of(today)
+    quarter = current_quarter.previous
+    mailing_date = current_quarter.first_on.replace(day=_MAILING_DAY)
+    has_all_reviews = quarter.first_on >= policy.first_day  # the day from which prescribers' reviews are recorded
+    is_due = policy.figures_email and today >= mailing_date and has_all_reviews
+    if not is_due or await figures.is_mailed(context.tx, str(quarter)):
         return
     try:
-        counted = await _measure(context, quarter)
+        statistics = await _measure_quarter(context, quarter)
     except NotMeasurable:
         return
-    if counted.is_partial:
+    if statistics.is_partial:  # a month's fills are missing
         return
-    by_account = {own.account_id: own for own in counted.prescribers if own.scheduled_fills}
-    members = [
+    by_account = {
+        prescriber.account_id: prescriber for prescriber in statistics.prescribers if prescriber.scheduled_fills
+    }
+    prescribers = [
         (recipient, by_account[recipient.account_id])
         async for page in figures.recipients(context.tx)
         for recipient in page
         if recipient.account_id in by_account
     ]
     period = f"{quarter.first_on:%B} to {quarter.last_on:%B %Y}"
-    for recipient, facts in compare(members):
+    for recipient, template_context in compare(prescribers):
         context.notify(
             "review.quarter_figures",
             recipient.email,
-            facts | {"period": period, "caveat": _CAVEAT if counted.may_lack_reviews else None},
-            occasion=f"{recipient.account_id}:{quarter}",
+            template_context | {"period": period, "caveat": _CAVEAT if statistics.may_lack_reviews else None},
+            occasion=f"{recipient.account_id}:{quarter}",  # the deduplication key
             is_per_address=False,
         )
         yield
-    await change(context, lambda writing: figures.finish_mailing(writing.tx, str(quarter), today))
+    await change(context, lambda write_context: figures.finish_mailing(write_context.tx, str(quarter), today))
 
 
-async def _measure(context: Context, quarter: Quarter) -> Figures:
-    return await measure(lambda unit: unit(context.tx), quarter, context.policy, context.now)
+async def _measure_quarter(context: Context, quarter: Quarter) -> Figures:
+    return await measure(lambda read_function: read_function(context.tx), quarter, context.policy, context.now)

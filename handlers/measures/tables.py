@@ -1,4 +1,8 @@
-"""Write a quarter's figures as CSV. No cell is a formula."""
+"""Write a quarter's statistics as CSV. Text is escaped so that a spreadsheet does not take it for a formula.
+
+A cell is one measure in one column (``all`` or ``medicaid``). A small cell could reveal something about a few people, so it is
+hidden in files that may be published.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from messages.files.formulas import escaped
 
 HIDDEN: Final = "hidden"
 UNKNOWN: Final = "unknown"
-_OF_PRESCRIBER: Final = (
+_PRESCRIBER_COLUMNS: Final = (
     "reviews_needed",
     "reviews_made",
     "opioid_patients",
@@ -25,43 +29,44 @@ _OF_PRESCRIBER: Final = (
 
 
 def cell_text(cell: Cell | None, *, is_exact: bool = False) -> str:
-    """Return a number, ``HIDDEN`` or ``UNKNOWN``; an empty text if the measure has no such column."""
+    """Return a number, ``HIDDEN`` or ``UNKNOWN``; or an empty string if the measure has no such column."""
     if cell is None:
         return ""
-    return HIDDEN if cell.is_small and not is_exact else _number_text(cell.value)
+    return HIDDEN if cell.is_small and not is_exact else _format_number(cell.value)
 
 
 def measures_csv(figures: Figures, *, is_exact: bool = False) -> str:
     """Return one row for each measure. Unless ``is_exact``, small cells are hidden."""
     columns = get_args(Column)
-    rows = (
-        [measure.name, *(cell_text(figures.cells.get((measure.name, column)), is_exact=is_exact) for column in columns)]
-        for measure in MEASURES
-    )
-    return _csv(["measure", *columns], rows, figures.notes)
+    rows = []
+    for measure in MEASURES:
+        cells = [figures.cells.get((measure.name, column)) for column in columns]
+        texts = [cell_text(cell, is_exact=is_exact) for cell in cells]
+        rows.append([measure.name, *texts])
+    return _write_csv(["measure", *columns], rows, figures.notes)
 
 
 def prescribers_csv(figures: Figures) -> str:
     """Return one row for each prescriber. It hides nothing, so it is for the program's staff only."""
-    rows = (
-        [
-            *map(escaped, (" ".join(prescriber.numbers), prescriber.name, prescriber.account_id)),
-            *(_number_text(getattr(prescriber, column)) for column in _OF_PRESCRIBER),
-        ]
-        for prescriber in figures.prescribers
-    )
-    return _csv(["prescriber", "name", "account_id", *_OF_PRESCRIBER], rows, figures.notes)
+    rows = []
+    for prescriber in figures.prescribers:
+        identifiers = " ".join(prescriber.numbers)  # those under which the prescriber's fills were reported
+        labels = [escaped(text) for text in (identifiers, prescriber.name, prescriber.account_id)]
+        values = [_format_number(getattr(prescriber, column)) for column in _PRESCRIBER_COLUMNS]
+        rows.append([*labels, *values])
+    return _write_csv(["prescriber", "name", "account_id", *_PRESCRIBER_COLUMNS], rows, figures.notes)
 
 
-def _number_text(value: Number | None) -> str:
+def _format_number(value: Number | None) -> str:
     return UNKNOWN if value is None else f"{Decimal(value):.1f}".removesuffix(".0")
 
 
-def _csv(header: Sequence[str], rows: Iterable[Sequence[str]], notes: Iterable[str]) -> str:
-    """Put the notes into the file, because it is passed on without what the command has printed."""
+def _write_csv(header: Sequence[str], rows: Iterable[Sequence[str]], notes: Iterable[str]) -> str:
+    """Return the CSV text. It ends with the notes, because the file is passed on without the command's other output."""
     text = io.StringIO()
     writer = csv.writer(text)
     writer.writerow(header)
     writer.writerows(rows)
-    writer.writerows([f"Note: {note}", *[""] * (len(header) - 1)] for note in notes)
+    padding = [""] * (len(header) - 1)
+    writer.writerows([f"Note: {note}", *padding] for note in notes)
     return text.getvalue()
