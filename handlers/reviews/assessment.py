@@ -1,6 +1,10 @@
-"""Assess a patient: each indicator is reached, is not reached, or nobody can tell (rules 92, 93).
+"""Assess a patient against one risk threshold: it is reached, not reached, or unable to be determined (rules 92, 93).
 
-What is known can only prove that a threshold was reached. That it was not reached needs every supply to be known.
+The three rules concern the number of prescribers and pharmacies, an opioid overlapping a benzodiazepine, and the daily
+opioid dose in morphine milligram equivalents (MME). A supply is a fill with the days that it covers. A level is a rule's value
+over consecutive days, and a run is a series of levels that reach the threshold.
+
+Incomplete data can prove that a threshold was reached. To say that it was not reached, every supply must be known.
 """
 
 from __future__ import annotations
@@ -19,31 +23,39 @@ from handlers.reviews.supply import Supply, daily_mme
 from messages.history_report import Result
 from store.reviews.treatments import RecordKey
 
+_Period = tuple[date, date]
+"""A first and a last day, both included."""
+
 
 @dataclass(frozen=True, slots=True)
 class Reached:
-    """A threshold was reached on these days. ``causes`` made the highest value, or today's if it is still reached."""
+    """A period during which a threshold was reached."""
 
     first_on: date
     last_on: date
     value: float
+    """The highest value, or today's if the threshold is still reached. For an overlap, it is the number of days."""
     causes: Sequence[Supply]
+    """The supplies that make up that value."""
 
 
 @dataclass(frozen=True, slots=True)
 class Assessed:
-    """What is known about one rule. Unless ``is_complete``, its numbers are lower bounds.
-
-    ``unassessed`` are the supplies that could change it. ``levels`` are those within the span, in order.
-    """
+    """The assessment of one rule."""
 
     rule: Rule
     times: Sequence[Reached]
+    """The periods during which the threshold was reached, in order."""
     highest: float
+    """The highest value on any day. For an overlap, it is the total number of days."""
     dispensers: int
+    """The highest number of pharmacies that count on any day."""
     unassessed: Sequence[Supply]
+    """The supplies whose missing or questionable data could change the result."""
     is_complete: bool
+    """Whether all the data is known. Otherwise the numbers are lower bounds."""
     levels: Sequence[Level] = ()
+    """The levels within the assessed days, in order."""
 
     @property
     def result(self) -> Result:
@@ -62,145 +74,201 @@ class Span:
     is_today: bool = True
 
     def meets(self, supply: Supply) -> bool:
-        """Tell whether the patient may have had a supply on one of these days."""
+        """Return whether the patient may have had a supply on one of these days."""
         return supply.received_on <= self.last_on and supply.may_end_on >= self.first_on
 
 
 def assess(rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *, is_whole: bool = True) -> Assessed:
-    """Assess one rule on supplies that ``with_refills`` has placed. Without ``is_whole``, the patient may have others."""
-    levels = _levels_in(span, rule, supplies, policy)
-    times = [_time(rule, run, supplies, span, policy) for run in reached(levels)]
-    highest = max((one.value for one in levels), default=0)
-    unassessed: list[Supply] = []
-    if rule != "prescribers_and_dispensers":
-        unassessed = [one for one in supplies if one.is_unknown and span.meets(one)]
+    """Assess one rule. The supplies must already be adjusted for early refills.
+
+    ``is_whole`` is false if the patient may have supplies other than these.
+    """
+    levels = _list_levels(span, rule, supplies, policy)
+    periods = [_summarize_run(rule, run, supplies, span, policy) for run in reached(levels)]
+    if rule == "opioid_with_benzodiazepine":
+        highest = sum(period.value for period in periods)
+    else:
+        highest = max((level.value for level in levels), default=0)
+    unassessed = _find_incomplete_supplies(rule, supplies, span, is_reached=bool(periods))
+    unassessed += _find_decisive_repeats(rule, supplies, periods, span, policy)
+    return Assessed(
+        rule=rule,
+        times=periods,
+        highest=highest,
+        dispensers=max((level.dispensers for level in levels), default=0),
+        unassessed=unassessed,
+        is_complete=is_whole and not unassessed,
+        levels=levels,
+    )
+
+
+def _find_incomplete_supplies(rule: Rule, supplies: Sequence[Supply], span: Span, *, is_reached: bool) -> list[Supply]:
+    """Return the supplies whose drug, dose, strength or duration is unknown and matters for this rule."""
+    if rule == "prescribers_and_dispensers":
+        return []
+    incomplete = [supply for supply in supplies if supply.is_unknown and span.meets(supply)]
     if rule == "daily_mme":
-        unassessed += [one for one in supplies if _may_hide_mme(one) and not one.is_unknown and span.meets(one)]
+        incomplete += [
+            supply for supply in supplies if _may_hide_mme(supply) and not supply.is_unknown and span.meets(supply)
+        ]
     elif rule == "opioid_with_benzodiazepine":
-        highest = sum(one.value for one in times)
-        unassessed += () if times or unassessed else _may_wait_into_overlap(supplies, span)
-        unassessed += _may_last_into_overlap(supplies, span)
-    unassessed += _reaching_if_repeated(rule, supplies, times, span, policy)
-    dispensers = max((one.dispensers for one in levels), default=0)
-    return Assessed(rule, times, highest, dispensers, unassessed, is_whole and not unassessed, levels)
+        if not is_reached and not incomplete:
+            incomplete += _find_overlaps_if_deferred(supplies, span)
+        incomplete += _find_overlaps_if_longer(supplies, span)
+    return incomplete
 
 
 def lacks_dose(supply: Supply) -> bool:
-    """Tell whether a supply has an opioid whose daily MME is unknown."""
+    """Return whether a supply has an opioid whose daily MME is unknown."""
     return daily_mme(supply) is None and supply.holds("opioid")
 
 
 def _may_hide_mme(supply: Supply) -> bool:
+    """Return whether the dose is unknown, or may be too low because the days' supply is implausibly long."""
     return lacks_dose(supply) or (supply.is_doubted and bool(daily_mme(supply)))
 
 
-def _levels_in(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Policy) -> list[Level]:
-    return [
-        one._replace(first_on=max(one.first_on, span.first_on), last_on=min(one.last_on, span.last_on))
-        if one.first_on < span.first_on or one.last_on > span.last_on
-        else one
-        for one in levels_of(rule, supplies, policy)
-        if one.last_on >= span.first_on and one.first_on <= span.last_on
-    ]
+def _list_levels(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Policy) -> list[Level]:
+    """Return the levels of a rule, cut to the assessed days."""
+    levels = []
+    for level in levels_of(rule, supplies, policy):
+        if level.last_on < span.first_on or level.first_on > span.last_on:
+            continue
+        if level.first_on < span.first_on or level.last_on > span.last_on:
+            first_on = max(level.first_on, span.first_on)
+            last_on = min(level.last_on, span.last_on)
+            levels.append(level._replace(first_on=first_on, last_on=last_on))
+        else:
+            levels.append(level)
+    return levels
 
 
-def _reaching_if_repeated(
-    rule: Rule, supplies: Sequence[Supply], times: Sequence[Reached], span: Span, policy: Policy
+def _find_decisive_repeats(
+    rule: Rule, supplies: Sequence[Supply], periods: Sequence[Reached], span: Span, policy: Policy
 ) -> list[Supply]:
-    """Return the fills that may be reported twice, if the threshold is reached another time when the other records count.
+    """Return the possible duplicates that would reach the threshold in an additional period if they were separate fills.
 
-    A superseded record and its revision are one fill, so they count instead of each other and never together.
+    A repeat is a record that may report the same fill as the record named in its ``same_as``. A superseded record and its
+    revision are certainly one fill, so each is tried without the other.
     """
     if not any(supply.is_repeat and counted_days(rule, supply.as_dispensed(), policy) for supply in supplies):
         return []
-    readings = [[supply for supply in supplies if not supply.is_superseded]]
-    if revisions := {supply.same_as for supply in supplies if supply.is_superseded}:
-        readings.append([supply for supply in supplies if supply.key not in revisions])
-    unassessed: dict[RecordKey, Supply] = {}
-    for reading in readings:
-        doubled = with_refills(reading, counts_repeats=True)
-        for supply in _reaching_in_reading(rule, supplies, doubled, times, span, policy):
-            unassessed[supply.key] = supply
-    return list(unassessed.values())
+    scenarios = [[supply for supply in supplies if not supply.is_superseded]]
+    revision_keys = {supply.same_as for supply in supplies if supply.is_superseded}
+    if revision_keys:
+        scenarios.append([supply for supply in supplies if supply.key not in revision_keys])
+    decisive: dict[RecordKey, Supply] = {}
+    for scenario in scenarios:
+        as_separate_fills = with_refills(scenario, counts_repeats=True)
+        for supply in _find_causes_of_additional_periods(rule, supplies, as_separate_fills, periods, span, policy):
+            decisive[supply.key] = supply
+    return list(decisive.values())
 
 
-def _reaching_in_reading(
+def _find_causes_of_additional_periods(
     rule: Rule,
     supplies: Sequence[Supply],
-    doubled: Sequence[Supply],
-    times: Sequence[Reached],
+    as_separate_fills: Sequence[Supply],
+    periods: Sequence[Reached],
     span: Span,
     policy: Policy,
 ) -> list[Supply]:
-    """Return the paired fills that make the placed supplies ``doubled`` reach the threshold at another time."""
-    known = [(time.first_on, time.last_on) for time in times]
-    runs = [(run[0].first_on, run[-1].last_on) for run in reached(_levels_in(span, rule, doubled, policy))]
-    further = [run for run in runs if not _meets_any(run, known)]
-    if not further:
+    """Return the possible duplicates that make ``as_separate_fills`` reach the threshold outside the known periods."""
+    known_periods = [(period.first_on, period.last_on) for period in periods]
+    runs = reached(_list_levels(span, rule, as_separate_fills, policy))
+    possible_periods = [(run[0].first_on, run[-1].last_on) for run in runs]
+    additional_periods = [period for period in possible_periods if not _overlaps_any(period, known_periods)]
+    if not additional_periods:
         return []
-    days = {supply.key: counted for supply in doubled if (counted := counted_days(rule, supply, policy))}
-    paired = [supply for supply in supplies if supply.same_as and supply.key in days]
-    meeting = {
-        key for supply in paired if _meets_any(days[supply.key], further) for key in (supply.key, supply.same_as)
-    }
-    return [supply for supply in paired if supply.key in meeting] or paired  # else they only delay a later fill
+    period_by_key: dict[RecordKey, _Period] = {}
+    for supply in as_separate_fills:
+        if counted_period := counted_days(rule, supply, policy):
+            period_by_key[supply.key] = counted_period
+    duplicates = [supply for supply in supplies if supply.same_as and supply.key in period_by_key]
+    cause_keys: set[RecordKey | None] = set()
+    for supply in duplicates:
+        if _overlaps_any(period_by_key[supply.key], additional_periods):
+            cause_keys.update((supply.key, supply.same_as))
+    causes = [supply for supply in duplicates if supply.key in cause_keys]
+    # If no duplicate falls into an additional period, they cause it by deferring a later fill.
+    return causes or duplicates
 
 
-def _meets_any(days: tuple[date, date], others: Sequence[tuple[date, date]]) -> bool:
-    """Tell whether some days meet any of the others, which are in order and do not meet each other."""
-    begun = bisect_right(others, (days[1], date.max))
-    return begun > 0 and others[begun - 1][1] >= days[0]
+def _overlaps_any(period: _Period, others: Sequence[_Period]) -> bool:
+    """Return whether a period overlaps any of the others, which are in order and do not overlap each other."""
+    first_on, last_on = period
+    begun_count = bisect_right(others, (last_on, date.max))
+    if begun_count == 0:
+        return False
+    _, other_last_on = others[begun_count - 1]
+    return other_last_on >= first_on
 
 
-def _time(rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Span, policy: Policy) -> Reached:
-    first_on, last_on = run[0].first_on, run[-1].last_on
+def _summarize_run(rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Span, policy: Policy) -> Reached:
+    """Describe a run by its peak day, or by today if it is still going on."""
+    first_on = run[0].first_on
+    last_on = run[-1].last_on
     if span.is_today and last_on == span.last_on:
-        level, day = run[-1], last_on
+        level = run[-1]
+        day = last_on
     else:
         level = max(run, key=attrgetter("value"))
         day = level.first_on
-    causes = [one for one in supplies if (days := counted_days(rule, one, policy)) and days[0] <= day <= days[1]]
+    causes = []
+    for supply in supplies:
+        if counted_period := counted_days(rule, supply, policy):
+            counted_from, counted_until = counted_period
+            if counted_from <= day <= counted_until:
+                causes.append(supply)
     if rule == "opioid_with_benzodiazepine":
-        return Reached(first_on, last_on, (last_on - first_on).days + 1, causes)
-    return Reached(first_on, last_on, level.value, [one for one in causes if rule != "daily_mme" or daily_mme(one)])
+        overlap_days = (last_on - first_on).days + 1
+        return Reached(first_on, last_on, overlap_days, causes)
+    if rule == "daily_mme":
+        causes = [supply for supply in causes if daily_mme(supply)]
+    return Reached(first_on, last_on, level.value, causes)
 
 
-def _may_wait_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Supply]:
-    """Return the supplies of unknown strength that could make an opioid meet a benzodiazepine.
+def _find_overlaps_if_deferred(supplies: Sequence[Supply], span: Span) -> list[Supply]:
+    """Return the supplies of unknown strength that could make an opioid overlap a benzodiazepine.
 
-    Without the strength, nobody knows whether another product follows it, and so ends later.
+    Without the strength, it is unknown whether a fill of another product is an early refill of it. Such a refill would be
+    deferred by up to a quarter of a supply, and so end later.
     """
-    if all(one.has_strength or not one.drugs for one in supplies):
+    if all(supply.has_strength or not supply.drugs for supply in supplies):
         return []
-    days: dict[str, set[int]] = {"opioid": set(), "benzodiazepine": set()}
-    vague: list[Supply] = []
-    for drug_class, covered in days.items():
-        group = [one for one in supplies if one.holds(drug_class)]
-        unsure = [one for one in group if one.kind == "ndc" and not one.has_strength]
-        wait = 0
-        if unsure and len({one.product for one in group}) > 1:
-            vague += unsure
-            wait = max(one.days for one in group) // WAITING_SHARE
-        for one in group:
-            first_on = max(one.received_on if wait else one.starts_on, span.first_on)
-            last = min(one.ends_on.toordinal() + wait, span.last_on.toordinal())
-            covered.update(range(first_on.toordinal(), last + 1))
-    return vague if days["opioid"] & days["benzodiazepine"] else []
+    days_by_class: dict[str, set[int]] = {"opioid": set(), "benzodiazepine": set()}
+    uncertain: list[Supply] = []
+    for drug_class, covered_days in days_by_class.items():
+        in_class = [supply for supply in supplies if supply.holds(drug_class)]
+        without_strength = [supply for supply in in_class if supply.kind == "ndc" and not supply.has_strength]
+        deferral_days = 0
+        if without_strength and len({supply.product for supply in in_class}) > 1:
+            uncertain += without_strength
+            deferral_days = max(supply.days for supply in in_class) // WAITING_SHARE
+        for supply in in_class:
+            earliest_start = supply.received_on if deferral_days else supply.starts_on
+            first_ordinal = max(earliest_start, span.first_on).toordinal()
+            last_ordinal = min(supply.ends_on.toordinal() + deferral_days, span.last_on.toordinal())
+            covered_days.update(range(first_ordinal, last_ordinal + 1))
+    return uncertain if days_by_class["opioid"] & days_by_class["benzodiazepine"] else []
 
 
-def _may_last_into_overlap(supplies: Sequence[Supply], span: Span) -> list[Supply]:
-    """Return the opioids and benzodiazepines with an unknown or doubted days' supply that may have met one of the other class."""
-    found = [one for one in supplies if not one.has_days and not one.is_unknown and span.meets(one)]
-    if not found:
+def _find_overlaps_if_longer(supplies: Sequence[Supply], span: Span) -> list[Supply]:
+    """Return the opioids and benzodiazepines of unknown or questionable duration that may overlap the other class."""
+    open_ended = [supply for supply in supplies if not supply.has_days and not supply.is_unknown and span.meets(supply)]
+    if not open_ended:
         return []
-    may_meet = set()
+    overlapping_keys = set()
     for drug_class, other_class in permutations(("opioid", "benzodiazepine")):
-        others = sorted(
-            (one.starts_on, one.may_end_on) for one in supplies if one.holds(other_class) and span.meets(one)
+        other_periods = sorted(
+            (supply.starts_on, supply.may_end_on)
+            for supply in supplies
+            if supply.holds(other_class) and span.meets(supply)
         )
-        latest_ends = list(accumulate((last_on for _, last_on in others), max))
-        for one in found:
-            begun = bisect_right(others, (one.may_end_on, date.max))
-            if one.holds(drug_class) and begun and latest_ends[begun - 1] >= one.starts_on:
-                may_meet.add(one.key)
-    return [one for one in found if one.key in may_meet]
+        # Each item is the latest last day of the periods up to that position.
+        latest_ends = list(accumulate((last_on for _, last_on in other_periods), max))
+        for supply in open_ended:
+            begun_count = bisect_right(other_periods, (supply.may_end_on, date.max))
+            if supply.holds(drug_class) and begun_count and latest_ends[begun_count - 1] >= supply.starts_on:
+                overlapping_keys.add(supply.key)
+    return [supply for supply in open_ended if supply.key in overlapping_keys]

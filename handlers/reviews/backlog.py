@@ -1,6 +1,8 @@
-"""Collect what the projection has read, and sort it as the tables are sorted.
+"""Buffer the records and reviews that await projection, and hand them out in the order of the tables' keys.
 
-In a large store, each record changes other pages of the tables. Many sorted records share these pages, so fewer are written.
+The projection keeps the tables of patients and treatments up to date with the stored records. In a large database, each
+record changes different pages of those tables. Sorted records share pages, so fewer pages are written. A name variant is one
+spelling of a patient's name, birth date, sex and ZIP code.
 """
 
 from __future__ import annotations
@@ -21,62 +23,78 @@ from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord, RecordKey
 
 T = TypeVar("T")
-_SLICE_MIN = 500  # Rows in one transaction. On SQLite, histories wait for it.
+_SLICE_MIN = 500  # The rows in one transaction. On SQLite, patient reports wait for it.
 _SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
-_FORMS_MAX = 2500  # A written form takes less than half the time of a record.
+_VARIANTS_MAX = 2500  # A name variant takes less than half the time of a record.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
+_STATUS_COLUMNS = slice(-3, None)  # Each row of a page ends with state, revision and known_as.
 
 
 @dataclass(slots=True)
 class Backlog:
-    """Records and reviews that were read, but not applied yet. Rows are packed, so that they need little memory."""
+    """Records and reviews that were read, but not applied yet. Rows are packed with ``marshal`` to save memory."""
 
     upto: int
-    """The last message that was read."""
+    """The sequence number of the last message that was read."""
     late: list[int] = field(default_factory=list)
-    """Messages that may take effect later."""
+    """The sequence numbers of messages that may take effect later."""
     _new: list[tuple[str, bytes | Review]] = field(default_factory=list)
+    """The new records (packed) and reviews, each with its patient key for sorting."""
     _written: list[tuple[str, bytes]] = field(default_factory=list)
+    """The name variants (packed) that may be new, each with its birth date for sorting."""
     _changed: dict[RecordKey, PatientRecord | None] = field(default_factory=dict)
+    """The current version of each revised record, or None if it was voided."""
     _number_pairs: set[NumberPair] = field(default_factory=set)
+    """The prescriber number and the NPI of each active record."""
 
     def __len__(self) -> int:
         return len(self._new) + len(self._changed)
 
     def add(self, page: Page) -> None:
-        """Add the next page."""
+        """Add the next page of changed records and new reviews."""
         self.upto = page.upto
         self.late += page.late
-        self._new += [(one.patient_key, one) for one in page.reviews]
+        self._new += [(review.patient_key, review) for review in page.reviews]
         for row in page.records:
-            record, (state, revision, known_as) = record_in(row), row[-3:]
+            record = record_in(row)
+            # The last column is the patient key under which this name variant is already stored, if it is.
+            state, revision, stored_patient_key = row[_STATUS_COLUMNS]
+            is_active = state == "active"
             if revision > 1:
-                self._changed[record.key] = record if state == "active" else None
-            elif state == "active":
+                self._changed[record.key] = record if is_active else None
+            elif is_active:
+                # ``marshal`` accepts only plain tuples, and slicing makes one.
                 self._new.append((record.patient_key, marshal.dumps(record[:])))
-            if state == "active" and (npi := row["prescriber_npi"]):
+            if not is_active:
+                continue
+            if npi := row["prescriber_npi"]:
                 self._number_pairs.add((record.prescriber, npi))
-            if state == "active" and known_as != record.patient_key:
-                one = identity_in(row, record.patient_key)
-                self._written.append((one.born_on, marshal.dumps((*one, sounds_of(one.last_name, one.first_name)))))
+            if stored_patient_key != record.patient_key:
+                variant = identity_in(row, record.patient_key)
+                phonetic_codes = sounds_of(variant.last_name, variant.first_name)
+                self._written.append((variant.born_on, marshal.dumps((*variant, phonetic_codes))))
 
     def list_number_pairs(self) -> list[NumberPair]:
         """Return each DEA number and NPI that an active record has together."""
         pairs = {(number, npi.strip()) for number, npi in self._number_pairs}
-        return [
-            (number, npi) for number, npi in pairs if npi not in ("", number)
-        ]  # Without a DEA number, both are the NPI.
+        # If a record has no DEA number, both values are the NPI.
+        return [(number, npi) for number, npi in pairs if npi not in ("", number)]
 
     def identities(self) -> Iterator[list[IdentityRow]]:
-        """Yield the written forms of patients that may be new, for one transaction at a time."""
-        for some in _slices(self._written, _FORMS_MAX):
-            yield [marshal.loads(one) for one in some]  # noqa: S302 - packed by ``add``
+        """Yield the name variants that may be new, for one transaction at a time."""
+        for batch in _sort_into_batches(self._written, _VARIANTS_MAX):
+            yield [marshal.loads(packed) for packed in batch]  # noqa: S302 - packed by ``add``
 
     def new(self) -> Iterator[tuple[list[PatientRecord], list[Review]]]:
         """Yield the new records and reviews, for one transaction at a time."""
-        for some in _slices(self._new, _SLICE_MAX):
-            records = [PatientRecord._make(marshal.loads(one)) for one in some if isinstance(one, bytes)]  # noqa: S302 - packed by ``add``
-            yield records, [one for one in some if not isinstance(one, bytes)]
+        for batch in _sort_into_batches(self._new, _SLICE_MAX):
+            records = [
+                PatientRecord._make(marshal.loads(item))  # noqa: S302 - packed by ``add``
+                for item in batch
+                if isinstance(item, bytes)
+            ]
+            reviews = [item for item in batch if not isinstance(item, bytes)]
+            yield records, reviews
 
     def changed(self) -> Iterator[dict[RecordKey, PatientRecord | None]]:
         """Yield the present state of changed records, for one transaction at a time. A voided record is None."""
@@ -85,8 +103,8 @@ class Backlog:
             yield {key: self._changed[key] for key in keys[start : start + _SLICE_MIN]}
 
 
-def _slices(items: list[tuple[str, T]], size_max: int) -> Iterator[list[T]]:
-    """Yield the values in the order of their keys."""
+def _sort_into_batches(items: list[tuple[str, T]], size_max: int) -> Iterator[list[T]]:
+    """Sort pairs of a key and a value in place, and yield the values in batches."""
     items.sort(key=itemgetter(0))
     size = min(max(len(items) // _SLICES, _SLICE_MIN), size_max)
     for start in range(0, len(items), size):

@@ -1,6 +1,10 @@
-"""Follow the indicators of a patient through the days (rules 29, 92). Reports and e-mailed alerts both count here.
+"""Calculate a patient's risk indicators day by day, for both patient reports and emailed alerts (rules 29, 92).
 
-Each e-mailed alert is off until a site switches it on. Alerts inform and accuse nobody.
+A supply is a fill with the days that it covers. MME stands for morphine milligram equivalents, the unit of opioid doses.
+A level is an indicator's value over consecutive days on which the same supplies count. For example, 30 MME for March 1–30
+and 60 MME for March 21–25 give three levels: 30 for March 1–20, 90 for March 21–25, and 30 for March 26–30.
+
+Each emailed alert is off until a site switches it on. Alerts are informational and accuse nobody.
 """
 
 from __future__ import annotations
@@ -20,7 +24,9 @@ from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.treatments import DAY
 
 _EXACT = Context(prec=100)
-"""Adds daily amounts without rounding, so that taking one away leaves the others as they were."""
+"""Adds daily amounts without rounding, so that subtracting one leaves the others exactly as they were."""
+_STARTS = 1
+_STOPS = -1
 
 Rule = Literal["prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme"]
 
@@ -39,56 +45,66 @@ class ClinicalAlert:
 
 
 class Level(NamedTuple):
-    """What a rule counts on some days: the daily MME, the prescribers, or 1 for an opioid with a benzodiazepine.
-
-    Only a level that crosses the threshold names its ``prescribers``.
-    """
+    """The value of a rule from ``first_on`` through ``last_on``."""
 
     first_on: date
     last_on: date
     value: float
+    """The daily MME, the number of prescribers, or 1 for an opioid with a benzodiazepine."""
     dispensers: int
+    """The number of pharmacies. Only the rule about prescribers and pharmacies counts them."""
     is_reached: bool
+    """Whether the rule's threshold is reached."""
     prescribers: frozenset[str]
+    """The prescribers of the counted supplies. It is empty except on the level that first reaches the threshold."""
 
 
 def alerts_of(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:
-    """Return each crossing of a threshold since a day. What was crossed the day before is not crossed again."""
-    used = with_refills(supplies)
-    with_duty = [supply for supply in used if not supply.is_clinic_methadone]
-    found = [
-        ClinicalAlert(rule, run[0].first_on, run[0].prescribers, run[-1].last_on)
-        for rule in switched_on(policy)
-        for run in reached(levels_of(rule, used if rule == "opioid_with_benzodiazepine" else with_duty, policy))
-        if run[0].first_on >= since
-    ]
-    return sorted(found, key=attrgetter("raised_on"))
+    """Return each crossing of a threshold since a day. A threshold that was reached the day before is not crossed again."""
+    placed = with_refills(supplies)
+    # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
+    without_clinic_methadone = [supply for supply in placed if not supply.is_clinic_methadone]
+    alerts = []
+    for rule in switched_on(policy):
+        counted = placed if rule == "opioid_with_benzodiazepine" else without_clinic_methadone
+        for run in reached(levels_of(rule, counted, policy)):
+            first_level = run[0]
+            if first_level.first_on >= since:
+                alerts.append(ClinicalAlert(rule, first_level.first_on, first_level.prescribers, run[-1].last_on))
+    return sorted(alerts, key=attrgetter("raised_on"))
 
 
 def mme_on(supplies: Iterable[Supply], day: date) -> Decimal:
-    """Return the known MME of one day, from supplies that ``with_refills`` has placed."""
+    """Return the known MME of one day, from supplies that are already adjusted for early refills."""
     return sum((daily_mme(supply) or Decimal(0) for supply in supplies if supply.covers(day)), Decimal(0))
 
 
 def reached(levels: Iterable[Level]) -> list[list[Level]]:
-    """Return the levels of each time in which the threshold stayed reached."""
+    """Return each run of consecutive levels that reach the threshold."""
     return [list(run) for is_reached, run in groupby(levels, key=attrgetter("is_reached")) if is_reached]
 
 
 def levels_of(rule: Rule, supplies: Iterable[Supply], policy: Policy) -> Iterator[Level]:
-    """Go through the days once, however many records a patient has: someone may report 50,000 for one name."""
+    """Yield the levels of a rule in date order.
+
+    This makes one pass over the days on which a supply starts or stops counting, because someone may report 50,000 records
+    for one name.
+    """
     changes: list[tuple[date, int, Supply]] = []
     for supply in supplies:
-        if days := counted_days(rule, supply, policy):
-            changes += (days[0], 1, supply), (days[1] + DAY, -1, supply)
-    changes.sort(key=itemgetter(0))
-    current, was_reached = _Current(rule), False
-    for (day, number, supply), (next_day, _, _) in pairwise(changes):
-        current.change(supply, number)
-        if next_day > day:
-            value, is_reached = current.measure(policy)
-            named = frozenset(current.prescribers if is_reached and not was_reached else ())
-            yield Level(day, next_day - DAY, value, len(current.dispensers), is_reached, named)
+        if period := counted_days(rule, supply, policy):
+            first_on, last_on = period
+            changes += (first_on, _STARTS, supply), (last_on + DAY, _STOPS, supply)
+    changes.sort(key=itemgetter(0))  # by day
+    totals = _RunningTotals(rule)
+    was_reached = False
+    for (day, delta, supply), (next_day, _, _) in pairwise(changes):
+        totals.update(supply, delta)
+        if next_day > day:  # All changes of this day have been applied.
+            value, is_reached = totals.measure(policy)
+            is_crossing = is_reached and not was_reached
+            prescribers = frozenset(totals.prescribers if is_crossing else ())
+            yield Level(day, next_day - DAY, value, len(totals.dispensers), is_reached, prescribers)
             was_reached = is_reached
 
 
@@ -96,6 +112,7 @@ def counted_days(rule: Rule, supply: Supply, policy: Policy) -> tuple[date, date
     """Return the first and the last day on which a rule counts a supply; None if it never does."""
     if rule == "prescribers_and_dispensers":
         last_on = supply.filled_on + DAY * (policy.alert_window_days - 1)
+        # Only a drug that is or may be monitored counts, and a fill that was reported twice counts once.
         return (supply.filled_on, last_on) if supply.is_counted and not supply.is_repeat else None
     if supply.holds("opioid") or (rule == "opioid_with_benzodiazepine" and supply.holds("benzodiazepine")):
         return supply.counted_on
@@ -103,8 +120,8 @@ def counted_days(rule: Rule, supply: Supply, policy: Policy) -> tuple[date, date
 
 
 @dataclass(slots=True)
-class _Current:
-    """What one rule counts on a day."""
+class _RunningTotals:
+    """The totals of the supplies that one rule counts on the current day."""
 
     rule: Rule
     prescribers: Counter[str] = field(default_factory=Counter)
@@ -113,16 +130,19 @@ class _Current:
     benzodiazepines: int = 0
     mme: Decimal = Decimal(0)
 
-    def change(self, supply: Supply, number: int) -> None:
-        """Add a supply (1), or take it away again (-1)."""
-        _count(self.prescribers, supply.prescriber, number)
+    def update(self, supply: Supply, delta: int) -> None:
+        """Add a supply (``delta`` is 1), or remove it again (-1)."""
+        _update_count(self.prescribers, supply.prescriber, delta)
         if self.rule == "prescribers_and_dispensers":
-            _count(self.dispensers, supply.key[0], number)
+            dispenser, _number, _filled_on, _fill_number, _quantity, _partial_fill = supply.key
+            _update_count(self.dispensers, dispenser, delta)
         elif self.rule == "daily_mme":
-            self.mme = _EXACT.fma(number, daily_mme(supply) or 0, self.mme)
+            self.mme = _EXACT.fma(delta, daily_mme(supply) or 0, self.mme)  # delta * dose + total
         else:
-            self.opioids += number * supply.holds("opioid")
-            self.benzodiazepines += number * supply.holds("benzodiazepine")
+            if supply.holds("opioid"):
+                self.opioids += delta
+            if supply.holds("benzodiazepine"):
+                self.benzodiazepines += delta
 
     def measure(self, policy: Policy) -> tuple[float, bool]:
         """Return the value as a report shows it, and whether it reaches the threshold."""
@@ -138,15 +158,17 @@ class _Current:
         return has_both, has_both
 
 
-def _count(counter: Counter[str], name: str, number: int) -> None:
-    if total := counter.get(name, 0) + number:
+def _update_count(counter: Counter[str], name: str, delta: int) -> None:
+    """Change a count, and remove it at zero, so that the counter's length is the number of distinct names."""
+    total = counter.get(name, 0) + delta
+    if total:
         counter[name] = total
     else:
         counter.pop(name)
 
 
 def switched_on(policy: Policy) -> Iterator[Rule]:
-    """Yield the alerts that the site wants."""
+    """Yield the rules for which the site has enabled emailed alerts."""
     if policy.alert_prescribers or policy.alert_dispensers:
         yield "prescribers_and_dispensers"
     if policy.alert_opioid_with_benzodiazepine:

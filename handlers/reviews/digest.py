@@ -1,4 +1,8 @@
-"""Posted alerts, refused queries and missed reviews, without any patient (rules 24, 28, 51)."""
+"""Build the sections of the administrators' digest about posted alerts, refused searches and missed reviews (rules 24, 28, 51).
+
+The digest is a daily email of things to follow up, and it never names a patient. The number in each decorator is the
+section's position. An entry's ``task`` identifies the item to follow up, and ``newest`` is the time of its latest event.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ async def queries_refused(context: DigestContext) -> list[Entry]:
         )
         async for page in reviews.refusals(context.tx, from_at=from_at, to_at=to_at)
         for refused in page
-        if refused.code not in SLIPS
+        if refused.code not in SLIPS  # Harmless input mistakes need no follow-up.
     ]
 
 
@@ -59,10 +63,10 @@ async def reviews_missed(context: DigestContext) -> list[Entry]:
     missed = await treatments.missed_by_prescriber(context.tx, from_on=from_on, to_on=context.today)
     return [
         Entry(
-            f"{counted(number, 'prescription')}, last on {day_text(date.fromisoformat(last_on))}",
+            f"{counted(prescription_count, 'prescription')}, last on {day_text(date.fromisoformat(last_on))}",
             prescriber,
             task=prescriber,
             newest=last_on,
         )
-        for prescriber, number, last_on in missed
+        for prescriber, prescription_count, last_on in missed
     ]

@@ -1,11 +1,18 @@
 """Keep treatments, missed reviews and clinical alerts up to date with the records and reviews (rules 29, 51–56).
 
-A new record is added to the courses of treatment that it touches. A review is added to those that it falls into. Nothing older
-is read. If a record was changed, its patient is marked and counted again since that day. If patients were merged or told apart,
-or if the policy or the drugs changed, they are counted again from all their records. Each way gives the same rows.
+These derived tables are called the projection. A course of treatment is a series of fills for one patient from one
+prescriber. A review is a prescriber's check of the patient's prescription history. A patient key is a hash of the patient's
+identifying details; one patient can have several keys after a merge, and several people can share one key.
 
-Counting only reads. ``Counted`` has the result, and ``write`` stores it. So nobody waits while a patient with thousands of
-records is counted.
+There are three ways to update the projection, and all give the same rows:
+
+1. A new record or review is added to the courses that it touches. Nothing older is read.
+2. If a record was changed, its patient is marked for a recount from that day on.
+3. If patients were merged or separated, or the policy or the drugs changed, they are recounted from all their records.
+
+Counting only reads, and its result is stored in a separate step. So no writer waits while a patient with thousands of
+records is counted. Days are text (YYYY-MM-DD), and an empty day means "from the first record". This code runs for every
+record, so it prefers comprehensions and positional arguments to further function calls.
 """
 
 from __future__ import annotations
@@ -24,6 +31,7 @@ from handlers.reviews.schedules import Supplied, with_schedules
 from handlers.reviews.threshold_crossings import crossings_with_bases, find_recount_days, rules_of
 from handlers.reviews.treatments import course_of, join, plus, with_reviews
 from store.contract import Row, Transaction
+from store.fill_rows import StoredFill
 from store.patients import alerts, patients, proposals
 from store.patients.alerts import Basis, Crossing
 from store.reviews import projection_progress, reviews, treatments
@@ -35,16 +43,29 @@ Pair = tuple[str, str]
 Reviewed = dict[Pair, set[str]]
 """The days on which a prescriber, or a delegate for that prescriber, reviewed a patient (rule 56)."""
 
+_FILL_COLUMNS = slice(len(StoredFill._fields))
+_FROM_FIRST_RECORD = ""
+
 
 def numbers_of(policy: Policy) -> str:
-    """Return the policy's numbers that the rows depend on, as text. If it changes, every patient is counted again."""
-    return rules_of(policy) + str(policy.begins_on or "") + policy.model_dump_json(
+    """Return a fingerprint of the rules and settings that the projection depends on. A change recounts every patient."""
+    settings = policy.model_dump_json(
         include={
-            "review_supply_days_max", "review_window_days", "review_days", "review_days_schedule_v", "review_reminder_days",
-            "treatment_gap_days", "treatment_prolonged_days", "alert_window_days", "alert_prescribers", "alert_dispensers",
-            "alert_opioid_with_benzodiazepine", "alert_daily_mme",
+            "review_supply_days_max",
+            "review_window_days",
+            "review_days",
+            "review_days_schedule_v",
+            "review_reminder_days",
+            "treatment_gap_days",
+            "treatment_prolonged_days",
+            "alert_window_days",
+            "alert_prescribers",
+            "alert_dispensers",
+            "alert_opioid_with_benzodiazepine",
+            "alert_daily_mme",
         }
-    )  # fmt: skip
+    )
+    return rules_of(policy) + str(policy.begins_on or "") + settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,13 +73,17 @@ class Counted:
     """The result of counting some patients."""
 
     before: Collection[Treatment]
+    """The courses that are stored now."""
     after: Collection[Treatment]
+    """The courses that replace them."""
     marks: Mapping[str, str] = field(default_factory=dict)
-    """Patients who must be counted again, each since a day."""
+    """The patient keys that still need a recount, each with the day on which it starts."""
     alerts_since: Mapping[str, str] = field(default_factory=dict)
     """The day from which each patient's alerts are replaced."""
     alerts: Sequence[Crossing] = ()
+    """The clinical alerts from that day on."""
     bases: Mapping[Crossing, Basis] = field(default_factory=dict)
+    """The evidence for each alert, and how certain it is."""
 
 
 async def write(tx: Transaction, counted: Counted, *, today: date) -> None:
@@ -71,52 +96,79 @@ async def write(tx: Transaction, counted: Counted, *, today: date) -> None:
 
 def record_in(row: Row) -> PatientRecord:
     """Return a stored record under its patient. The row begins with the columns of the query ``stream.changed``."""
+    # The columns are those of ``StoredFill``. Building one would cost two calls and an allocation for every record.
     (
-        dispenser, number, filled_on, fill_number, quantity, partial_fill, last_name, first_name, born_on, gender, zip_code,
-        species, dea, npi, written_on, days_supply, product_id, ingredients, marks,
-    ) = row[:19]  # fmt: skip
+        dispenser,
+        prescription_number,
+        filled_on,
+        fill_number,
+        quantity,
+        partial_fill,
+        last_name,
+        first_name,
+        born_on,
+        gender,
+        zip_code,
+        species,
+        prescriber_dea,
+        prescriber_npi,
+        written_on,
+        days_supply,
+        product_id,
+        ingredients,
+        flags,
+    ) = row[_FILL_COLUMNS]
     return PatientRecord(
         month_of(filled_on),
         patient_key(Person(last_name, first_name, born_on, gender, zip_code, species)),
         filled_on,
         dispenser,
-        number,
+        prescription_number,
         fill_number,
         quantity,
         partial_fill,
         zip_code,
-        dea.strip().upper() or npi.strip(),
-        min(written_on, filled_on),  # a date behind that of the fill is a mistake
+        prescriber_dea.strip().upper() or prescriber_npi.strip(),
+        min(written_on, filled_on),  # A date written after the date filled is a mistake.
         days_supply,
         ingredients or product_id,
-        duty_of(marks, is_animal=is_animal(species)),
+        duty_of(flags, is_animal=is_animal(species)),
     )
 
 
 async def count_new(
     tx: Transaction, records: Sequence[PatientRecord], found: Sequence[Review], policy: Policy
 ) -> Counted:
-    """Add new records and reviews to the courses that they touch.
+    """Add new records, and the new reviews in ``found``, to the courses that they touch.
 
-    A patient whose other records are needed is only marked: after a merge, if persons share the key, and for clinical alerts.
+    If a patient's other records are needed, the patient is only marked for a recount. That is the case after a merge, if
+    several people share the key, and whenever clinical alerts are on.
     """
-    marks: dict[str, str] = {}
-    reviewed_keys = {one.patient_key for one in found}
-    shared = await patients.merged_or_told_apart(tx, reviewed_keys | {one.patient_key for one in records})
+    reviewed_keys = {review.patient_key for review in found}
+    record_keys = {record.patient_key for record in records}
+    merged_or_split = await patients.merged_or_told_apart(tx, reviewed_keys | record_keys)
     has_alerts = any(switched_on(policy))
-    if shared or has_alerts:
-        marks = _first_days(one for one in records if has_alerts or one.patient_key in shared)
-        marks |= dict.fromkeys(reviewed_keys & shared, "")
-    supplied = await with_schedules(tx, ((one.patient_key, one) for one in records if one.patient_key not in marks))
-    new = [one for one in found if one.patient_key not in shared]
-    since = earliest_days(
-        [((patient, record.prescriber), record.filled_on) for patient, record, _ in supplied]
-        + [((one.patient_key, number), one.reviewed_on) for one in new for number in one.numbers]
-    )
-    stored = await reviews.since(tx, _reviews_count_from(supplied, policy))
-    reviewed = _by_pair((one.patient_key, one) for one in (*new, *stored))
-    before = await treatments.of_pairs(tx, since)
-    return Counted(before, _courses(before, supplied, reviewed, policy), marks)
+    recount_from: dict[str, str] = {}
+    if merged_or_split or has_alerts:
+        recount_from = _first_days(record for record in records if has_alerts or record.patient_key in merged_or_split)
+        recount_from |= dict.fromkeys(reviewed_keys & merged_or_split, _FROM_FIRST_RECORD)
+
+    new_records = ((record.patient_key, record) for record in records if record.patient_key not in recount_from)
+    controlled_fills = await with_schedules(tx, new_records)
+    new_reviews = [review for review in found if review.patient_key not in merged_or_split]
+    changed_days = [((patient, record.prescriber), record.filled_on) for patient, record, _ in controlled_fills]
+    changed_days += [
+        ((review.patient_key, prescriber), review.reviewed_on)
+        for review in new_reviews
+        for prescriber in review.numbers  # A prescriber can have several DEA numbers and an NPI.
+    ]
+    first_change_by_pair = earliest_days(changed_days)
+
+    stored_reviews = await reviews.since(tx, _find_first_review_days(controlled_fills, policy))
+    review_days = _group_review_days((review.patient_key, review) for review in (*new_reviews, *stored_reviews))
+    stored_courses = await treatments.of_pairs(tx, first_change_by_pair)
+    courses = _build_courses(stored_courses, controlled_fills, review_days, policy)
+    return Counted(before=stored_courses, after=courses, marks=recount_from)
 
 
 async def write_new(
@@ -128,15 +180,17 @@ async def write_new(
     today: date,
     may_exist: bool,
 ) -> None:
-    """Store new records, and what was counted with them."""
+    """Store new records and the result of counting them. ``found`` has the new reviews that were counted too."""
     if await treatments.add_records(tx, records, may_exist=may_exist):
         await write(tx, counted, today=today)
-    else:  # a process died after it had stored some of them
-        await treatments.mark(tx, {*(one.patient_key for one in records), *(one.patient_key for one in found)})
+    else:  # A process died after it had stored some of the records, so their patients need a full recount.
+        patient_keys = {record.patient_key for record in records}
+        patient_keys.update(review.patient_key for review in found)
+        await treatments.mark(tx, patient_keys)
 
 
 async def write_changed(tx: Transaction, changed: Mapping[RecordKey, PatientRecord | None]) -> None:
-    """Replace records that were revised or voided, and mark their patients since the first day that changed."""
+    """Replace records that were revised or voided, and mark their patients for a recount from the first day that changed."""
     earlier = [record_in(row) for row in await projection_progress.versions(tx, changed)]
     present = [record for record in changed.values() if record is not None]
     await treatments.drop_records(tx, [*earlier, *present])
@@ -150,72 +204,109 @@ def _first_days(records: Iterable[PatientRecord]) -> dict[str, str]:
 
 
 async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -> Counted:
-    """Count patients again, each since the day of the mark. Courses that ended before that day stay."""
-    whose, days, linked = await _concerned(tx, {one.patient_key: one.since_on for one in marks}, policy)
-    before = await treatments.of_patients(tx, days)
-    begins: dict[Pair, str] = {}
-    earliest = dict(days)
-    for course in before:
-        if course.ends_on >= days[course.patient_id]:
-            begins[course[:2]] = min(begins.get(course[:2], days[course.patient_id]), course.began_on)
-            earliest[course.patient_id] = min(earliest[course.patient_id], course.began_on)
-    months = {key: month_of(day) for key, day in whose.by_key(earliest).items()}
-    records = await treatments.records_since(tx, months) if months else ()
-    owned = ((patient, one) for one in records if (patient := whose.owner_of(one)) is not None)
-    supplied = await with_schedules(tx, owned)
-    counted = [one for one in supplied if one[1].filled_on >= begins.get((one[0], one[1].prescriber), days[one[0]])]
-    found = await reviews.since(tx, whose.by_key(_reviews_count_from(counted, policy)))
-    reviewed = _by_pair((patient, review) for review in found for patient in whose.reviewed_patients(review))
-    after = _courses((), counted, reviewed, policy)
-    after += [one for one in before if one.ends_on < days[one.patient_id]]
-    alerts_since = await find_recount_days(tx, days, policy, linked)
-    bases = await crossings_with_bases(tx, whose, alerts_since, before, policy, linked)
-    return Counted(before, after, alerts_since=alerts_since, alerts=[*bases], bases=bases)
+    """Recount the marked patients, each from the day of the mark. Courses that ended before that day are kept."""
+    marked_days = {mark.patient_key: mark.since_on for mark in marks}
+    lookup, recount_from, possible_matches = await _find_affected_patients(tx, marked_days, policy)
+    stored_courses = await treatments.of_patients(tx, recount_from)
+    controlled_fills = await _load_fills_to_recount(tx, lookup, recount_from, stored_courses)
+
+    first_review_days = _find_first_review_days(controlled_fills, policy)
+    stored_reviews = await reviews.since(tx, lookup.by_key(first_review_days))
+    review_days = _group_review_days(
+        (patient, review) for review in stored_reviews for patient in lookup.reviewed_patients(review)
+    )
+    courses = _build_courses((), controlled_fills, review_days, policy)
+    courses += [course for course in stored_courses if course.ends_on < recount_from[course.patient_id]]
+
+    alerts_since = await find_recount_days(tx, recount_from, policy, possible_matches)
+    evidence_by_alert = await crossings_with_bases(tx, lookup, alerts_since, stored_courses, policy, possible_matches)
+    return Counted(
+        before=stored_courses,
+        after=courses,
+        alerts_since=alerts_since,
+        alerts=[*evidence_by_alert],
+        bases=evidence_by_alert,
+    )
 
 
-async def _concerned(
-    tx: Transaction, marked: dict[str, str], policy: Policy
+async def _load_fills_to_recount(
+    tx: Transaction, lookup: PatientLookup, recount_from: Mapping[str, str], stored_courses: Iterable[Treatment]
+) -> list[Supplied]:
+    """Load each patient's fills of scheduled drugs from the recount day on, or from the start of a course still running then."""
+    first_day_by_pair: dict[Pair, str] = {}
+    first_day_by_patient = dict(recount_from)
+    for course in stored_courses:
+        patient_id = course.patient_id
+        if course.ends_on >= recount_from[patient_id]:
+            pair = (patient_id, course.prescriber)
+            first_day_by_pair[pair] = min(first_day_by_pair.get(pair, recount_from[patient_id]), course.began_on)
+            first_day_by_patient[patient_id] = min(first_day_by_patient[patient_id], course.began_on)
+    # Records are stored by patient key and month, so whole months are read and then filtered.
+    first_months = {key: month_of(day) for key, day in lookup.by_key(first_day_by_patient).items()}
+    records = await treatments.records_since(tx, first_months) if first_months else ()
+    patient_records = ((patient, record) for record in records if (patient := lookup.owner_of(record)) is not None)
+    controlled_fills = await with_schedules(tx, patient_records)
+    fills_to_recount = []
+    for fill in controlled_fills:
+        patient_id, record, _schedule = fill
+        if record.filled_on >= first_day_by_pair.get((patient_id, record.prescriber), recount_from[patient_id]):
+            fills_to_recount.append(fill)
+    return fills_to_recount
+
+
+async def _find_affected_patients(
+    tx: Transaction, marked_days: dict[str, str], policy: Policy
 ) -> tuple[PatientLookup, Mapping[str, str], set[str]]:
-    """Return the patients to count, the day of each, and those who may be one person with another of them.
+    """Return a lookup of the patients to recount, the recount day of each, and those who are in a possible patient match.
 
-    A fill under one key may change the alerts under another. So patients whose merging is proposed are counted together.
+    A fill under one key may change the alerts under another. So the patients of a pending match are counted together, and
+    the set is widened until it includes every such patient.
     """
     while True:
-        whose = await concerned_by(tx, marked)
-        days = whose.since(marked)
-        pairs = await proposals.open_pairs(tx, days) if any(switched_on(policy)) else set()
-        shared = earliest_days(
-            (patient, days[other]) for pair in pairs for patient in pair for other in pair if other in days
+        lookup = await concerned_by(tx, marked_days)
+        recount_from = lookup.since(marked_days)
+        pending_matches = await proposals.open_pairs(tx, recount_from) if any(switched_on(policy)) else set()
+        # Both patients of a match get the earlier of their recount days.
+        match_days = earliest_days(
+            (patient, recount_from[member])
+            for match in pending_matches
+            for patient in match
+            for member in match
+            if member in recount_from
         )
-        wider = earliest_days([*marked.items(), *shared.items()])
-        if wider == marked or shared.items() <= days.items():
-            return whose, days, shared.keys() & days.keys()
-        marked = wider
+        widened_days = earliest_days([*marked_days.items(), *match_days.items()])
+        are_matches_included = match_days.items() <= recount_from.items()
+        if widened_days == marked_days or are_matches_included:
+            return lookup, recount_from, match_days.keys() & recount_from.keys()
+        marked_days = widened_days
 
 
-def _courses(
-    before: Iterable[Treatment], supplied: Iterable[Supplied], reviewed: Reviewed, policy: Policy
+def _build_courses(
+    stored_courses: Iterable[Treatment], fills: Iterable[Supplied], review_days: Reviewed, policy: Policy
 ) -> list[Treatment]:
-    """Join the courses and the new supplies of each patient and prescriber."""
-    by_pair: dict[Pair, list[Treatment]] = defaultdict(list)
-    for course in before:
-        by_pair[course[:2]].append(course)
-    for patient, record, schedule in supplied:
-        by_pair[patient, record.prescriber].append(course_of(patient, record, schedule, policy))
+    """Join the stored courses and the new fills of each patient and prescriber, and apply the reviews."""
+    courses_by_pair: dict[Pair, list[Treatment]] = defaultdict(list)
+    for course in stored_courses:
+        courses_by_pair[course.patient_id, course.prescriber].append(course)
+    for patient, record, schedule in fills:
+        courses_by_pair[patient, record.prescriber].append(course_of(patient, record, schedule, policy))
     return [
-        with_reviews(course, reviewed.get(pair, ()), policy) for pair, some in by_pair.items() for course in join(some)
+        with_reviews(course, review_days.get(pair, ()), policy)
+        for pair, courses in courses_by_pair.items()
+        for course in join(courses)
     ]
 
 
-def _reviews_count_from(supplied: Iterable[Supplied], policy: Policy) -> dict[str, str]:
-    """Return for each patient the first day on which a review may count for these records."""
-    window = -policy.review_window_days
-    return earliest_days([(patient, plus(record.written_on, window)) for patient, record, _ in supplied])
+def _find_first_review_days(fills: Iterable[Supplied], policy: Policy) -> dict[str, str]:
+    """Return for each patient the first day on which a review may count for these fills."""
+    offset_days = -policy.review_window_days
+    return earliest_days([(patient, plus(record.written_on, offset_days)) for patient, record, _ in fills])
 
 
-def _by_pair(found: Iterable[tuple[str, Review]]) -> Reviewed:
+def _group_review_days(patient_reviews: Iterable[tuple[str, Review]]) -> Reviewed:
+    """Return the review days of each patient and prescriber. A review counts under each of the prescriber's numbers."""
     days: Reviewed = defaultdict(set)
-    for patient, review in found:
-        for number in review.numbers:
-            days[patient, number].add(review.reviewed_on)
+    for patient, review in patient_reviews:
+        for prescriber in review.numbers:
+            days[patient, prescriber].add(review.reviewed_on)
     return days

@@ -1,6 +1,8 @@
-"""Find the fills whose records may hide a higher dose, and say what they would be then (rule 29).
+"""Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29).
 
-A report says "cannot tell" for them. The prescriber who opens no report gets an alert that names the doubt.
+A supply is a fill with its daily dose and the days that it covers. It is questionable if its days' supply is implausibly long,
+or if it was taken for a duplicate report but may be a second fill. A patient report says "unable to determine" for such fills.
+A prescriber who opens no report gets an alert that gives the reason.
 """
 
 from __future__ import annotations
@@ -13,40 +15,49 @@ from typing import Final
 from handlers.drugs.doses import Dose
 from handlers.reviews.repeats import with_repeats_marked
 from handlers.reviews.supply import Supply, daily_mme
+from store.fill_rows import read_fill_key
 from store.reviews.treatments import RecordKey
 
 _CORRECTED_DAYS_MAX: Final = 3
-"""A corrected day filled is mostly the day written or the day collected, and so at most a weekend away."""
+"""A corrected date filled is usually the date written or the date of pickup, so it is at most a weekend away."""
 
 
 def at_higher_dose(supplies: Collection[Supply]) -> dict[RecordKey, Supply]:
-    """Return, by its record, each doubted opioid as the supply that it may really be."""
+    """Return each questionable opioid supply in its worst case, under its original key."""
     opioids = sorted((supply for supply in supplies if supply.holds("opioid")), key=attrgetter("received_on"))
-    marked = {supply.key: supply for supply in with_repeats_marked(opioids)}
-    changed = {}
+    flagged_by_key = {supply.key: supply for supply in with_repeats_marked(opioids)}
+    worst_cases = {}
     for supply in opioids:
-        real = _in_believed_days(supply)
-        record = marked[supply.key]
-        if record.is_repeat and record.same_as and _may_be_another_fill(record, marked[record.same_as]):
-            real = _with_own_number(real)
-        if real is not supply:
-            changed[supply.key] = real
-    return changed
+        worst_case = _concentrate_dose(supply)
+        record = flagged_by_key[supply.key]
+        # A repeat is a suspected duplicate, and ``same_as`` is the key of the record that counts instead.
+        if record.is_repeat and record.same_as and _may_be_another_fill(record, flagged_by_key[record.same_as]):
+            worst_case = _make_separate_fill(worst_case)
+        if worst_case is not supply:
+            worst_cases[supply.key] = worst_case
+    return worst_cases
 
 
-def _in_believed_days(supply: Supply) -> Supply:
-    """Spread the quantity of an impossible days' supply over the days for which it counts."""
-    if not supply.is_doubted or not (mme := daily_mme(supply)):
+def _concentrate_dose(supply: Supply) -> Supply:
+    """Spread the quantity of an implausible days' supply over the days that are believed.
+
+    For example, 6 morphine milligram equivalents (MME) a day for a stated 300 days become 60 MME a day for 30 days.
+    """
+    if not supply.is_doubted:
         return supply
-    return replace(supply, days_supply=supply.days, dose=Dose(mme * supply.days_supply / supply.days))
+    mme = daily_mme(supply)
+    if not mme:
+        return supply
+    believed_days = supply.days
+    return replace(supply, days_supply=believed_days, dose=Dose(mme * supply.days_supply / believed_days))
 
 
 def _may_be_another_fill(repeat: Supply, counted: Supply) -> bool:
-    """Tell whether a whole supply came again. A correction keeps about its day, and a part of a fill has its own days."""
+    """Return whether a whole supply came again. A correction has nearly the same date, and a partial fill has its own days."""
     return repeat.days == counted.days and abs((repeat.filled_on - counted.filled_on).days) > _CORRECTED_DAYS_MAX
 
 
-def _with_own_number(supply: Supply) -> Supply:
+def _make_separate_fill(supply: Supply) -> Supply:
     """Give a supply a prescription number that only the records of its day share."""
-    key = supply.key
-    return replace(supply, key=(key[0], f"{key[1]} {supply.filled_on}", *key[2:]))
+    key = read_fill_key(supply.key)
+    return replace(supply, key=key._replace(prescription_number=f"{key.prescription_number} {supply.filled_on}"))

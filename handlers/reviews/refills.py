@@ -1,4 +1,26 @@
-"""Decide on which days each supply is used: an early fill either follows the supply before, or adds to it (rule 93)."""
+"""Decide on which days a patient uses each supply, so that an early refill does not look like a double dose (rule 93).
+
+A supply is one fill together with the days that it covers. A fill that arrives while an earlier supply of the same medicine
+is still running is treated in one of three ways:
+
+1. An ordinary refill has the same prescriber and strength, and arrives in the last quarter of the earlier supply. It is
+   deferred: it starts on the day after that supply ends.
+2. A continuation has any prescriber or strength, and arrives in the last three days of the earlier supply. It is deferred
+   too, unless continuations have together gained more than a quarter of a supply. A higher dose starts at once instead, and
+   ends the earlier supply.
+3. Any other fill overlaps the earlier supply. It starts on the day received, and the two daily doses add up.
+
+For example, a 30-day supply of 30 MME (morphine milligram equivalents) per day is received on March 1 and lasts through
+March 30. A second fill of the same product and quantity then counts as follows:
+
+    received    prescriber    days left    starts on    MME on March 30
+    March 26    same           5           March 31     30  (ordinary refill)
+    March 28    another        3           March 31     30  (continuation)
+    March 26    another        5           March 26     60  (overlap)
+    March 16    same          15           March 16     60  (overlap)
+
+The projection runs this code for every fill when alerts are on, so keys are unpacked instead of converted to ``FillKey``.
+"""
 
 from __future__ import annotations
 
@@ -15,238 +37,311 @@ from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
 
 WAITING_SHARE: Final = 4
-"""A refill waits in the last quarter of the supply before."""
-_HABIT_SHARE: Final = 10
+"""A refill is deferred if it arrives in the last quarter (1/4) of the earlier supply."""
+_ROUTINE_SHARE: Final = 10
 """A refill in the last tenth of the days dispensed, such as on day 28 of 30, is ordinary however often it happens."""
 _MONTH_DAYS_MIN: Final = 28
-"""Four weeks are a month's supply too, although three days are a little more than a tenth of them."""
-_HANDOVER_DAYS: Final = 3
-"""In its last days, a supply is followed by a fill of any prescriber and strength. They bridge a weekend."""
-_HANDOVER_SUPPLY_DAYS_MIN: Final = 14
-"""Three days of a shorter supply are a quarter of it, or nearly."""
+"""Four weeks count as a month's supply too, although three days are a little more than a tenth of them."""
+_CONTINUATION_DAYS: Final = 3
+"""In this many last days of a supply, a fill of any prescriber and strength can continue it. Three days bridge a weekend."""
+_CONTINUATION_SUPPLY_DAYS_MIN: Final = 14
+"""A shorter supply does not get those three days, because they would be a quarter of it, or nearly."""
 _CANDIDATES_MAX: Final = 16
-"""A fill is compared with so many running supplies of its medicine. Someone may report 50,000 for one name."""
-_PART_DAYS_MAX: Final = 15
-"""Two partial fills that both name a longer supply each repeat the days of the whole prescription."""
+"""A fill is compared with at most this many running supplies. Someone may report 50,000 fills for one name."""
+_PARTIAL_FILL_DAYS_MAX: Final = 15
+"""If two partial fills state the same days' supply and it is longer than this, it is that of the whole prescription."""
 
-_Key = tuple[object, ...]
+_GroupKey = tuple[object, ...]
+"""The values that a group of similar supplies has in common."""
 
 
 def with_refills(supplies: Iterable[Supply], *, counts_repeats: bool = False) -> list[Supply]:
     """Return the supplies of one patient, in the order received, with the days on which they are used.
 
-    With ``counts_repeats``, a fill that may be reported twice is taken for two fills.
+    A repeat is a record that may report the same fill as another record. It counts only on days that nothing else covers.
+    With ``counts_repeats``, it counts as a separate fill instead.
     """
-    received = sorted((supply.as_dispensed() for supply in supplies), key=_order)
+    received = sorted((supply.as_dispensed() for supply in supplies), key=_received_order)
     if len(received) <= 1:
         return received
     if not counts_repeats:
         received = with_repeats_marked(received)
-    placed = _Chains([*_paced(supply for supply in received if not supply.is_repeat)]).place()
-    if repeats := [supply for supply in received if supply.is_repeat]:
-        return sorted([*placed, *on_uncovered_days(repeats, placed)], key=_order)
-    return placed
+    distinct_fills = [*_estimate_questionable_days(supply for supply in received if not supply.is_repeat)]
+    placed = _Timeline(distinct_fills).place_all()
+    repeats = [supply for supply in received if supply.is_repeat]
+    if not repeats:
+        return placed
+    return sorted([*placed, *on_uncovered_days(repeats, placed)], key=_received_order)
 
 
-def _paced(supplies: Iterable[Supply]) -> Iterator[Supply]:
-    """Yield the supplies. If doubted ones of a medicine keep coming, their distance shows the dose that the stated days hide."""
-    last_doubted_on: dict[_Key, date] = {}
+def _estimate_questionable_days(supplies: Iterable[Supply]) -> Iterator[Supply]:
+    """Yield the supplies, with an estimate of the real duration of each one whose days' supply is implausibly long.
+
+    If such fills of one medicine keep coming, the interval between them shows the dose that the stated days hide.
+    """
+    last_questionable_on: dict[_GroupKey, date] = {}
     for supply in supplies:
         if not supply.is_doubted:
             yield supply
             continue
-        distance = (supply.received_on - last_doubted_on.get(supply.same_medicine, date.min)).days
-        last_doubted_on[supply.same_medicine] = supply.received_on
-        yield replace(supply, paced_days=min(max(distance, supply.days), supply.days_supply))
+        previous_on = last_questionable_on.get(supply.same_medicine, date.min)
+        last_questionable_on[supply.same_medicine] = supply.received_on
+        interval_days = (supply.received_on - previous_on).days
+        # The estimate lies between the days that are believed and the days that the pharmacy stated.
+        estimated_days = min(max(interval_days, supply.days), supply.days_supply)
+        yield replace(supply, paced_days=estimated_days)
 
 
-def _order(supply: Supply) -> tuple[object, ...]:
-    return supply.received_on, supply.key[5], supply.key
+def _received_order(supply: Supply) -> tuple[object, ...]:
+    _dispenser, _number, _filled_on, _fill_number, _quantity, partial_fill = supply.key
+    return supply.received_on, partial_fill, supply.key
 
 
 @dataclass(slots=True)
 class _Link:
-    """A supply in a chain of supplies that follow each other.
-
-    Args:
-        drug: Its ``same_drug``. ``strength`` is the same without the prescriber.
-        handed_days: The days that handovers have saved up in the chain.
-        lowest_mg: The lowest daily amount in the chain before it.
-    """
+    """A supply in a chain of supplies that are used one after the other."""
 
     supply: Supply
-    drug: _Key
-    strength: _Key
+    refill_key: _GroupKey
+    """The prescriber, ingredient, strength, form and release. An ordinary refill has the same values."""
+    strength_key: _GroupKey
+    """The same values without the prescriber."""
     daily_mg: float
-    handed_days: int = 0
+    gained_days: int = 0
+    """The days of medication that the patient has gained through the continuations in this chain."""
     lowest_mg: float = inf
+    """The lowest daily amount earlier in the chain."""
     is_followed: bool = False
+    """Whether a later fill has been placed after this supply."""
 
 
 @dataclass(slots=True)
-class _Running:
-    """The supplies that no fill follows yet, in a heap by their last days and their places."""
+class _RunningSupplies:
+    """The supplies that no fill follows yet, in a heap ordered by last day and then by the order received."""
 
     _heap: list[tuple[date, int, _Link]] = field(default_factory=list)
 
-    def add(self, link: _Link, place: int) -> None:
-        heappush(self._heap, (link.supply.ends_on, place, link))
+    def add(self, link: _Link, position: int) -> None:
+        heappush(self._heap, (link.supply.ends_on, position, link))
 
-    def on(self, day: date) -> list[_Link]:
-        """Return those that last until a day, which never goes back. The first of them ends first."""
+    def list_running(self, day: date) -> list[_Link]:
+        """Return supplies that last until this day, led by the one that ends first. Calls must come in date order."""
         heap = self._heap
-        while heap and (heap[0][0] < day or heap[0][2].is_followed):
+        while heap:
+            ends_on, _position, link = heap[0]
+            if ends_on >= day and not link.is_followed:
+                break
             heappop(heap)
         return [link for _, _, link in heap[:_CANDIDATES_MAX] if not link.is_followed]
 
 
-class _Chains:
-    """Place the supplies of one patient, which are in the order received."""
+class _Timeline:
+    """Place the supplies of one patient on their days. The supplies must be in the order received.
+
+    A supply's ``same_medicine`` is its ingredient, form and release. Its ``same_drug`` adds the prescriber and strength.
+    """
 
     def __init__(self, supplies: Sequence[Supply]) -> None:
-        self._links = [_Link(supply, drug := supply.same_drug, drug[1:], supply.daily_mg) for supply in supplies]
-        self._of_drug: dict[_Key, _Running] = defaultdict(_Running)
-        self._of_medicine: dict[_Key, _Running] = defaultdict(_Running)
-        self._longest: dict[_Key, _Link] = {}
-        self._last_prescriber: dict[_Key, str] = {}
-        self._usual_prescriber: dict[_Key, str] = {}
+        self._links: list[_Link] = []
+        self._running_by_refill_key: dict[_GroupKey, _RunningSupplies] = defaultdict(_RunningSupplies)
+        self._running_by_medicine: dict[_GroupKey, _RunningSupplies] = defaultdict(_RunningSupplies)
+        self._last_to_end: dict[_GroupKey, _Link] = {}
+        """For each refill key, the placed supply that ends last."""
+        self._last_prescriber: dict[_GroupKey, str] = {}
+        self._usual_prescriber: dict[_GroupKey, str] = {}
         """For each medicine, the last prescriber who wrote two fills in a row."""
-        self._coming: dict[_Key, deque[date]] = defaultdict(deque)
-        """For each drug and each strength, the days of the fills that are not placed yet."""
-        for link in self._links:
-            if link.supply.days_supply:
-                self._coming[link.drug].append(link.supply.received_on)
-                self._coming[link.strength].append(link.supply.received_on)
+        self._upcoming_days: dict[_GroupKey, deque[date]] = defaultdict(deque)
+        """For each refill key and each strength key, the days received of the fills that are not placed yet."""
+        for supply in supplies:
+            refill_key = supply.same_drug
+            strength_key = refill_key[1:]  # The prescriber comes first.
+            self._links.append(_Link(supply, refill_key, strength_key, supply.daily_mg))
+            if supply.days_supply:
+                self._upcoming_days[refill_key].append(supply.received_on)
+                self._upcoming_days[strength_key].append(supply.received_on)
 
-    def place(self) -> list[Supply]:
-        """Return the supplies on their days."""
-        for place, link in enumerate(self._links):
-            if link.supply.days_supply:  # else nobody knows its end, so no fill is early against it or follows it
-                self._place(link, place)
+    def place_all(self) -> list[Supply]:
+        """Return the supplies with the days on which they are used."""
+        for position, link in enumerate(self._links):
+            # Without a days' supply the end is unknown, so no fill is early against this supply or follows it.
+            if link.supply.days_supply:
+                self._place_fill(link, position)
         return [link.supply for link in self._links]
 
-    def _place(self, link: _Link, place: int) -> None:
-        fill, medicine = link.supply, link.supply.same_medicine
-        self._coming[link.drug].popleft()
-        self._coming[link.strength].popleft()
+    def _place_fill(self, link: _Link, position: int) -> None:
+        """Place the next fill as an ordinary refill, a continuation or an overlap. Otherwise it keeps its own days."""
+        fill = link.supply
+        medicine = fill.same_medicine
+        self._upcoming_days[link.refill_key].popleft()
+        self._upcoming_days[link.strength_key].popleft()
         if self._last_prescriber.get(medicine) == fill.prescriber:
             self._usual_prescriber[medicine] = fill.prescriber
         self._last_prescriber[medicine] = fill.prescriber
-        of_drug, of_medicine = self._of_drug[link.drug], self._of_medicine[medicine]
-        longest = self._longest.get(link.drug, link)
-        same = of_drug.on(fill.received_on)
-        if same and _may_wait(same[0].supply, fill):
-            _follow(same[0], link, self._handed_days(same[0], link))
-        elif earlier := self._handing_over(of_medicine.on(fill.received_on), link):
-            _hand_over(earlier, link, self._handed_days(earlier, link))
-        elif same and longest.supply.received_on < fill.received_on:
-            link.supply = _adding_to(longest.supply, fill, _days_left(longest.supply, fill.received_on))
-        if link.supply.ends_on >= longest.supply.ends_on:
-            self._longest[link.drug] = link
-        of_drug.add(link, place)
-        of_medicine.add(link, place)
 
-    def _handing_over(self, running: Iterable[_Link], link: _Link) -> _Link | None:
-        """Return the supply in whose last days a fill came. Of several, it is the one that is most like the fill."""
+        with_same_refill_key = self._running_by_refill_key[link.refill_key]
+        with_same_medicine = self._running_by_medicine[medicine]
+        last_to_end = self._last_to_end.get(link.refill_key, link)
+        refillable = with_same_refill_key.list_running(fill.received_on)
+        if refillable and _is_ordinary_refill(refillable[0].supply, fill):
+            first_to_end = refillable[0]
+            _append_to_chain(first_to_end, link, self._count_gained_days(first_to_end, link))
+        elif continued := self._find_continued_supply(with_same_medicine.list_running(fill.received_on), link):
+            _place_continuation(continued, link, self._count_gained_days(continued, link))
+        elif refillable and last_to_end.supply.received_on < fill.received_on:
+            days_left = _days_left(last_to_end.supply, fill.received_on)
+            link.supply = _place_overlap(last_to_end.supply, fill, days_left)
+
+        if link.supply.ends_on >= last_to_end.supply.ends_on:
+            self._last_to_end[link.refill_key] = link
+        with_same_refill_key.add(link, position)
+        with_same_medicine.add(link, position)
+
+    def _find_continued_supply(self, running: Iterable[_Link], link: _Link) -> _Link | None:
+        """Return the supply in whose last days a fill arrived. If there are several, return the most similar one."""
+        candidates = (
+            earlier
+            for earlier in running
+            if _is_ending(earlier.supply, link.supply) and not self._expects_closer_match(earlier, link)
+        )
         return min(
-            (other for other in running if _is_ending(other.supply, link.supply) and not self._is_kept(other, link)),
-            key=lambda other: (
-                other.drug != link.drug,
-                other.strength != link.strength,
-                abs(other.daily_mg - link.daily_mg),
-                other.supply.ends_on,
+            candidates,
+            key=lambda earlier: (
+                earlier.refill_key != link.refill_key,
+                earlier.strength_key != link.strength_key,
+                abs(earlier.daily_mg - link.daily_mg),
+                earlier.supply.ends_on,
             ),
             default=None,
         )
 
-    def _is_kept(self, earlier: _Link, link: _Link) -> bool:
-        """Tell whether a fill that is more like the earlier supply is about to come. Some patients take two strengths."""
-        last_on = min(earlier.supply.ends_on, link.supply.received_on + DAY * _HANDOVER_DAYS)
-        return any(
-            key != own and (coming := self._coming[key]) and coming[0] <= last_on
-            for key, own in ((earlier.drug, link.drug), (earlier.strength, link.strength))
-        )
+    def _expects_closer_match(self, earlier: _Link, link: _Link) -> bool:
+        """Return whether a fill that is more like the earlier supply is about to arrive. Some patients take two strengths."""
+        deadline = min(earlier.supply.ends_on, link.supply.received_on + DAY * _CONTINUATION_DAYS)
+        key_pairs = ((earlier.refill_key, link.refill_key), (earlier.strength_key, link.strength_key))
+        for earlier_key, fill_key in key_pairs:
+            if earlier_key != fill_key:
+                upcoming_days = self._upcoming_days[earlier_key]
+                if upcoming_days and upcoming_days[0] <= deadline:
+                    return True
+        return False
 
-    def _handed_days(self, earlier: _Link, link: _Link) -> int:
-        """Return the days that handovers have saved up with this fill.
+    def _count_gained_days(self, earlier: _Link, link: _Link) -> int:
+        """Return the days that the chain has gained through continuations, including this fill.
 
-        The patient's own prescriber saves up nothing by a taper or by an ordinary refill, also after a colleague. Such refills
-        wear the days off, or one covering colleague a year would at last look like rotating prescribers.
+        A taper or an ordinary refill by the patient's own prescriber gains nothing, even after a colleague's fill. Such
+        refills reduce the total. Otherwise one covering colleague a year would eventually look like rotating prescribers.
         """
-        before, fill, handed = earlier.supply, link.supply, earlier.handed_days
-        early, habit = _days_early(before, fill), _habit_days(before)
-        if fill.prescriber in (before.prescriber, self._usual_prescriber.get(fill.same_medicine)):
-            if link.daily_mg < earlier.daily_mg:
-                return 0 if link.daily_mg < earlier.lowest_mg else handed
-            if early <= habit:
-                return max(handed - habit, 0) if link.drug == earlier.drug else handed
-        return max(handed + early, 0) if early <= _HANDOVER_DAYS else handed
+        previous = earlier.supply
+        fill = link.supply
+        gained_days = earlier.gained_days
+        days_early = _days_early(previous, fill)
+        routine_days = _routine_early_days(previous)
+        usual_prescriber = self._usual_prescriber.get(fill.same_medicine)
+        if fill.prescriber in (previous.prescriber, usual_prescriber):
+            if link.daily_mg < earlier.daily_mg:  # This is a taper. A new lowest dose resets the total.
+                return 0 if link.daily_mg < earlier.lowest_mg else gained_days
+            if days_early <= routine_days:
+                return max(gained_days - routine_days, 0) if link.refill_key == earlier.refill_key else gained_days
+        if days_early <= _CONTINUATION_DAYS:
+            return max(gained_days + days_early, 0)
+        return gained_days
 
 
-def _may_wait(earlier: Supply, refill: Supply) -> bool:
-    """Tell whether a refill of the same prescriber and strength waits for the earlier supply."""
+def _is_ordinary_refill(earlier: Supply, refill: Supply) -> bool:
+    """Return whether a refill of the same prescriber and strength is deferred until the earlier supply ends."""
     return (
         _days_left(earlier, refill.received_on) * WAITING_SHARE <= earlier.days
-        or _days_early(earlier, refill) <= _habit_days(earlier)
-        or _is_rest_of(earlier, refill)
+        or _days_early(earlier, refill) <= _routine_early_days(earlier)
+        or _are_consecutive_partial_fills(earlier, refill)
     )
 
 
 def _is_ending(earlier: Supply, fill: Supply) -> bool:
-    """Tell whether a fill came in the last days of a supply as it was dispensed, or when only saved days were left."""
-    return _days_early(earlier, fill) <= (_HANDOVER_DAYS if earlier.days >= _HANDOVER_SUPPLY_DAYS_MIN else 0)
+    """Return whether a fill arrived in the last days of a supply as it was dispensed, or when only saved days were left."""
+    allowed_days = _CONTINUATION_DAYS if earlier.days >= _CONTINUATION_SUPPLY_DAYS_MIN else 0
+    return _days_early(earlier, fill) <= allowed_days
 
 
-def _hand_over(earlier: _Link, link: _Link, handed_days: int) -> None:
-    """Let a fill follow a supply, unless it takes the days that handovers have saved up beyond a quarter of that supply."""
-    if handed_days <= earlier.handed_days or handed_days * WAITING_SHARE <= earlier.supply.days:
-        _follow(earlier, link, handed_days)
+def _place_continuation(earlier: _Link, link: _Link, gained_days: int) -> None:
+    """Place a fill after a supply, or let it overlap if it raises the gained days above a quarter of that supply."""
+    if gained_days <= earlier.gained_days or gained_days * WAITING_SHARE <= earlier.supply.days:
+        _append_to_chain(earlier, link, gained_days)
         return
-    saved = max(handed_days, _days_left(earlier.supply, link.supply.received_on))
-    link.supply = _adding_to(earlier.supply, link.supply, saved)
-    link.handed_days, link.lowest_mg = handed_days, min(earlier.lowest_mg, earlier.daily_mg)
+    days_saved = max(gained_days, _days_left(earlier.supply, link.supply.received_on))
+    link.supply = _place_overlap(earlier.supply, link.supply, days_saved)
+    link.gained_days = gained_days
+    link.lowest_mg = min(earlier.lowest_mg, earlier.daily_mg)
 
 
-def _follow(earlier: _Link, link: _Link, handed_days: int) -> None:
-    """Place a fill after the earlier supply. The days that they share count the higher dose.
+def _append_to_chain(earlier: _Link, link: _Link, gained_days: int) -> None:
+    """Place a fill after the earlier supply, so that their doses do not add up. On shared days the higher dose counts.
 
-    Somebody who is always two days early saves up at most a quarter of a supply. Beyond that the fill is shortened, so that
-    neither the dose doubles nor the last day drifts away.
+    A patient who is always two days early saves up at most a quarter of a supply. Beyond that the fill is shortened, so that
+    the dose does not double and the last day does not drift into the future.
     """
-    before, fill = earlier.supply, link.supply
-    left, early = _days_left(before, fill.received_on), max(_days_early(before, fill), 0)
+    previous = earlier.supply
+    fill = link.supply
+    days_left = _days_left(previous, fill.received_on)
+    days_early = max(_days_early(previous, fill), 0)
     earlier.is_followed = True
-    link.handed_days, link.lowest_mg = min(handed_days, left), min(earlier.lowest_mg, earlier.daily_mg)
-    if _is_rest_of(before, fill):
-        link.supply = fill.placed(before.ends_on + DAY, None, 0)
-    elif link.daily_mg > earlier.daily_mg and _is_ending(before, fill) and before.starts_on < fill.received_on:
-        earlier.supply = before.placed(before.starts_on, before.days_early, before.days_cut + left, before.days_saved)
-        link.supply = fill.placed(fill.received_on, early or None, min(fill.days - left, 0), left)
+    link.gained_days = min(gained_days, days_left)
+    link.lowest_mg = min(earlier.lowest_mg, earlier.daily_mg)
+    if _are_consecutive_partial_fills(previous, fill):
+        link.supply = fill.placed(starts_on=previous.ends_on + DAY, days_early=None, days_cut=0)
+    elif link.daily_mg > earlier.daily_mg and _is_ending(previous, fill) and previous.starts_on < fill.received_on:
+        # A higher dose starts at once, and the previous supply ends on the day before.
+        earlier.supply = previous.placed(
+            starts_on=previous.starts_on,
+            days_early=previous.days_early,
+            days_cut=previous.days_cut + days_left,
+            days_saved=previous.days_saved,
+        )
+        # A negative cut lengthens the fill, so that it covers all the days that the previous supply has lost.
+        days_cut = min(fill.days - days_left, 0)
+        link.supply = fill.placed(
+            starts_on=fill.received_on, days_early=days_early or None, days_cut=days_cut, days_saved=days_left
+        )
     else:
-        cut = max(min(left - before.days // WAITING_SHARE, early, fill.days - 1), 0)
-        link.supply = fill.placed(before.ends_on + DAY, early or None, cut, left)
+        excess_days = days_left - previous.days // WAITING_SHARE
+        days_cut = max(min(excess_days, days_early, fill.days - 1), 0)
+        link.supply = fill.placed(
+            starts_on=previous.ends_on + DAY, days_early=days_early or None, days_cut=days_cut, days_saved=days_left
+        )
 
 
-def _adding_to(earlier: Supply, fill: Supply, days_saved: int) -> Supply:
-    return fill.placed(fill.received_on, max(_days_early(earlier, fill), 0) or None, 0, max(days_saved, 0) or None)
+def _place_overlap(earlier: Supply, fill: Supply, days_saved: int) -> Supply:
+    """Return the fill starting on the day received, so that its dose adds to that of the earlier supply."""
+    days_early = _days_early(earlier, fill)
+    return fill.placed(
+        starts_on=fill.received_on,
+        days_early=days_early if days_early > 0 else None,
+        days_cut=0,
+        days_saved=days_saved if days_saved > 0 else None,
+    )
 
 
-def _is_rest_of(earlier: Supply, later: Supply) -> bool:
-    """Tell whether both are parts of one fill, and each names its own days. Such parts are taken one after the other."""
-    is_same_fill = earlier.key[:2] == later.key[:2] and earlier.key[3] == later.key[3]
-    has_own_days = earlier.days_supply != later.days_supply or later.days_supply <= _PART_DAYS_MAX
-    return is_same_fill and earlier.key[5] != later.key[5] and has_own_days
+def _are_consecutive_partial_fills(earlier: Supply, later: Supply) -> bool:
+    """Return whether both are parts of one fill and each states its own days. Such parts are used one after the other."""
+    dispenser, prescription, _, fill_number, _, partial_fill = earlier.key
+    later_dispenser, later_prescription, _, later_fill_number, _, later_partial_fill = later.key
+    is_same_fill = (
+        dispenser == later_dispenser and prescription == later_prescription and fill_number == later_fill_number
+    )
+    has_own_days = earlier.days_supply != later.days_supply or later.days_supply <= _PARTIAL_FILL_DAYS_MAX
+    return is_same_fill and partial_fill != later_partial_fill and has_own_days
 
 
-def _habit_days(supply: Supply) -> int:
-    """Return how early the refill of a supply may come every time."""
-    return max(supply.days // _HABIT_SHARE, _HANDOVER_DAYS if supply.days >= _MONTH_DAYS_MIN else 0)
+def _routine_early_days(supply: Supply) -> int:
+    """Return how many days early the refill of a supply may be every time."""
+    days_min = _CONTINUATION_DAYS if supply.days >= _MONTH_DAYS_MIN else 0
+    return max(supply.days // _ROUTINE_SHARE, days_min)
 
 
 def _days_early(earlier: Supply, fill: Supply) -> int:
-    """Return what was left of the earlier supply as it was dispensed. A late fill gives a negative number."""
+    """Return the days left of the earlier supply, counted from the day it was received. A late fill gives a negative number."""
     return earlier.days - (fill.received_on - earlier.received_on).days
 
 
 def _days_left(supply: Supply, day: date) -> int:
+    """Return the days left of a supply as it is placed, including this day."""
     return (supply.ends_on - day).days + 1

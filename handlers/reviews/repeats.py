@@ -1,7 +1,10 @@
-"""Find the fills that may be reported twice, and count each of them once (rule 93).
+"""Find the fills that may have been reported twice, and count each of them once (rule 93).
 
-A pharmacy that corrects the day or the quantity of a record, or gets a new DEA number, makes another key (rule 48). It may have
-corrected the strength too.
+If a pharmacy corrects the date or the quantity of a record, or gets a new DEA number, the record gets another key (rule 48),
+so both versions stay stored. The pharmacy may have corrected the strength too. Of the records that look like one fill, the one
+with the highest dose counts, and the others are called repeats. A supply is a record with the days that it covers.
+
+This code runs for every fill of a patient, so keys are unpacked instead of converted to ``FillKey``.
 """
 
 from __future__ import annotations
@@ -17,21 +20,32 @@ from handlers.reviews.treatments import DAY
 from store.reviews.treatments import RecordKey
 
 _REUSES_MIN: Final = 3
-"""A number that comes back so often, after a week or when a refill is due, is reused. A mistake does not keep such a rhythm."""
+"""A prescription number that appears this often, a week apart or when a refill is due, is being reused for real fills.
+
+Mistakes do not occur so regularly.
+"""
 _REUSE_DAYS_MIN: Final = 7
 _DUE_SHARE: Final = 0.75
-"""A refill is due after this part of a supply."""
+"""A refill is due after this fraction of a supply."""
+_UNCOVERED: Final = b"\0"
+_COVERED: Final = b"\1"
 
 
 def with_repeats_marked(supplies: list[Supply]) -> list[Supply]:
-    """Return the supplies, which are in the order received, with ``same_as`` and ``is_repeat``."""
-    if len({(supply.key[1], supply.key[3]) for supply in supplies}) == len(supplies):
+    """Return the supplies with possible duplicates flagged. The supplies must be in the order received.
+
+    Each record of a duplicated fill names another one in ``same_as``. Those that do not count get ``is_repeat``.
+    """
+    keys = [supply.key for supply in supplies]
+    fill_numbers = {(prescription_number, fill_number) for _, prescription_number, _, fill_number, _, _ in keys}
+    if len(fill_numbers) == len(supplies):
         return supplies
     revised_fills = find_revised_fills(supplies)
-    superseded = find_superseded(revised_fills)
+    superseded = find_superseded(revised_fills)  # the key of each replaced record, with the key of its revision
     marked = list(supplies)
     for indexes in _group_alike(supplies, revised_fills, superseded):
-        for index, supply in zip(indexes, _marked([supplies[index] for index in indexes]), strict=True):
+        alike = [supplies[index] for index in indexes]
+        for index, supply in zip(indexes, _flag_repeats(alike), strict=True):
             marked[index] = supply
     older_by_revision = {revision: older for older, revision in superseded.items()}
     for index, supply in enumerate(marked):
@@ -57,57 +71,75 @@ def _group_alike(
         if supply.key in superseded:
             continue
         newest = newest_by_key.get(supply.key, supply)
-        _, number, _, fill_number, _, partial_fill = newest.key
+        _, prescription_number, _, fill_number, _, partial_fill = newest.key
         if not partial_fill:
-            groups[number, fill_number, newest.prescriber, newest.same_medicine].append(index)
+            groups[prescription_number, fill_number, newest.prescriber, newest.same_medicine].append(index)
         elif supply.key in newest_by_key:
             groups[newest.key].append(index)
     return [indexes for indexes in groups.values() if len(indexes) > 1]
 
 
-def _marked(alike: Sequence[Supply]) -> Iterator[Supply]:
-    """Yield the records of one number in their order. Of each fill, the first record with the highest dose counts."""
-    for records in _fills_in(alike):
+def _flag_repeats(alike: Sequence[Supply]) -> Iterator[Supply]:
+    """Yield the records of one prescription number in order. Of each fill, the first record with the highest dose counts."""
+    for records in _split_into_fills(alike):
         counted = max(records, key=lambda record: (daily_mme(record) or 0, record.daily_mg))
-        other = next(record for record in (*records[:2], *alike[:2]) if record is not counted)
+        # The counted record points to another record of its fill or, if it has none, of its prescription number.
+        candidates = (*records[:2], *alike[:2])
+        counterpart = next(record for record in candidates if record is not counted)
         for record in records:
-            is_repeat = record is not counted
-            yield replace(record, same_as=(counted if is_repeat else other).key, is_repeat=is_repeat)
+            if record is counted:
+                yield replace(record, same_as=counterpart.key, is_repeat=False)
+            else:
+                yield replace(record, same_as=counted.key, is_repeat=True)
 
 
-def _fills_in(alike: Sequence[Supply]) -> Sequence[Sequence[Supply]]:
-    """Return the records of each fill. They are all of one, unless the number is reused: that must hide no dose."""
+def _split_into_fills(alike: Sequence[Supply]) -> Sequence[Sequence[Supply]]:
+    """Return the records of each fill. They are all one fill unless the number is being reused, which must not hide a dose."""
     fills = [[alike[0]]]
     for record in alike[1:]:
-        first = fills[-1][0]
-        if (record.received_on - first.received_on).days >= max(min(first.days * _DUE_SHARE, _REUSE_DAYS_MIN), 1):
-            fills.append([])
-        fills[-1].append(record)
+        current_fill = fills[-1]
+        first_record = current_fill[0]
+        interval_days = (record.received_on - first_record.received_on).days
+        new_fill_after_days = max(min(first_record.days * _DUE_SHARE, _REUSE_DAYS_MIN), 1)
+        if interval_days >= new_fill_after_days:
+            fills.append([record])
+        else:
+            current_fill.append(record)
     return fills if len(fills) >= _REUSES_MIN else [alike]
 
 
 def on_uncovered_days(repeats: Sequence[Supply], placed: Sequence[Supply]) -> Iterator[Supply]:
     """Yield the repeats with their ``own_days``: the first run of days on which nothing else of that medicine counts.
 
-    Either record of a pair may be the true one, so the days that only the repeat covers are no days without the drug.
-    A record that a revision supersedes gets no days.
+    Either record of a pair may be the true one, so the patient may have the drug on the days that only the repeat covers.
+    For example, if the counted record covers March 1–30 and its repeat covers March 3–April 1, the repeat counts on March 31
+    and April 1. A record that a revision supersedes gets no days. ``placed`` has the supplies that count in full.
     """
     first_on = min(repeat.starts_on for repeat in repeats)
-    length = (max(repeat.ends_on for repeat in repeats) - first_on).days + 1
-    covered = {repeat.same_medicine: bytearray(length) for repeat in repeats}
+    last_on = max(repeat.ends_on for repeat in repeats)
+    day_count = (last_on - first_on).days + 1
+    # Each medicine (ingredient, form and release) has a calendar with one byte per day, starting at ``first_on``.
+    calendars = {repeat.same_medicine: bytearray(day_count) for repeat in repeats}
 
-    def offsets(supply: Supply) -> tuple[int, int]:
-        return max((supply.starts_on - first_on).days, 0), min((supply.ends_on - first_on).days + 1, length)
+    def find_offsets(supply: Supply) -> tuple[int, int]:
+        start = max((supply.starts_on - first_on).days, 0)
+        stop = min((supply.ends_on - first_on).days + 1, day_count)
+        return start, stop
 
     for supply in placed:
-        start, stop = offsets(supply)
-        if start < stop and (days := covered.get(supply.same_medicine)) is not None:
-            days[start:stop] = b"\1" * (stop - start)
+        start, stop = find_offsets(supply)
+        if start < stop:
+            calendar = calendars.get(supply.same_medicine)
+            if calendar is not None:
+                calendar[start:stop] = _COVERED * (stop - start)
     for repeat in repeats:
-        days, (start, stop) = covered[repeat.same_medicine], offsets(repeat)
-        if repeat.is_superseded or (start := days.find(0, start, stop)) < 0:
+        calendar = calendars[repeat.same_medicine]
+        start, stop = find_offsets(repeat)
+        gap_start = calendar.find(_UNCOVERED, start, stop)
+        if repeat.is_superseded or gap_start < 0:
             yield repeat
             continue
-        stop = taken if (taken := days.find(1, start, stop)) >= 0 else stop
-        days[start:stop] = b"\1" * (stop - start)
-        yield replace(repeat, own_days=(first_on + DAY * start, first_on + DAY * (stop - 1)))
+        next_covered = calendar.find(_COVERED, gap_start, stop)
+        gap_stop = next_covered if next_covered >= 0 else stop
+        calendar[gap_start:gap_stop] = _COVERED * (gap_stop - gap_start)
+        yield replace(repeat, own_days=(first_on + DAY * gap_start, first_on + DAY * (gap_stop - 1)))

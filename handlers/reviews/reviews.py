@@ -1,4 +1,9 @@
-"""Review: who reviewed or asks for which patient's record, on whose behalf, and whether they may (rules 7, 8, 24, 51–56)."""
+"""Record who reviewed or requested a patient's prescription history, and on whose behalf (rules 7, 8, 24, 51–56).
+
+A review is made by a prescriber, or by a delegate who is linked to that prescriber. It is stored under a patient key, a hash of
+the patient's name, birth date and sex. If several people share a key, a suffix (``part``) identifies the person. A case is an
+investigation under which an account may request histories.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +39,8 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
             "not_linked", "The delegate was not linked when the review was made (rule 7).", field="reviewed_at"
         )
     patient = await named(context.tx, message.patient)
+    # A message identifies the patient either by ID or by name and birth date (``facts``).
+    demographics = message.patient.facts
     await reviews.insert(
         context.tx,
         patient.key,
@@ -44,10 +51,10 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
         seq=context.seq,
-        also_key=await other_key(context.tx, person_in(message.patient.facts)) if message.patient.facts else "",
+        also_key=await other_key(context.tx, person_in(demographics)) if demographics else "",
     )
     result = {"patient_id": patient.patient_id}
-    if message.patient.facts is None or await _has_fills(context.tx, patient.key, person_in(message.patient.facts)):
+    if demographics is None or await _has_fills(context.tx, patient.key, person_in(demographics)):
         return Done(result)
     return Done(result, code="no_fills_yet", text=_NO_FILLS)
 
@@ -58,27 +65,39 @@ def key_without_sex(person: Person) -> str:
 
 
 async def other_key(tx: Transaction, person: Person) -> str:
-    """Return the other key of a reviewed person: that without a sex, or that of the only sex that has fills."""
+    """Return a second key under which a review counts, or an empty string.
+
+    If the person's sex is known, it is the key without a sex. Otherwise it is the key of the only sex that has fills.
+    """
     if key := key_without_sex(person):
         return key
-    keys = (patient_key(person._replace(gender=sex)) for sex in "FM")
-    unread = Unread(tx)
-    found = [key for key in keys if key in await _keys_with_fills(unread, key, person.born_on)]
-    return found[0] if len(found) == 1 else ""
+    unprojected = Unread(tx)
+    keys_with_fills = []
+    for sex in ("F", "M"):
+        key = patient_key(person._replace(gender=sex))
+        if key in await _find_keys_with_fills(unprojected, key, person.born_on):
+            keys_with_fills.append(key)
+    return keys_with_fills[0] if len(keys_with_fills) == 1 else ""
 
 
 async def _has_fills(tx: Transaction, key: str, person: Person) -> bool:
-    """Return whether this patient has a fill, or may have one that cannot be searched yet. A misspelt name has none."""
-    unread = Unread(tx)
-    return bool(await _keys_with_fills(unread, key, person.born_on)) or unread.complete_to is not None
+    """Return whether this patient has a fill, or may have one that cannot be searched yet. A misspelled name has none."""
+    unprojected = Unread(tx)
+    if await _find_keys_with_fills(unprojected, key, person.born_on):
+        return True
+    return unprojected.complete_to is not None  # It is set if some records could not be searched.
 
 
-async def _keys_with_fills(unread: Unread, key: str, born_on: str) -> set[str]:
-    """Return the key if a fill was ever stored under it, or else the keys with fills that were merged with it."""
-    if await identities.is_known(unread.tx, key, born_on=born_on):
+async def _find_keys_with_fills(unprojected: Unread, key: str, born_on: str) -> set[str]:
+    """Return the key if a fill was ever stored under it, or else the keys with fills that were merged with it.
+
+    ``unprojected`` searches the records that are stored but not yet indexed by patient.
+    """
+    if await identities.is_known(unprojected.tx, key, born_on=born_on):
         return {key}
-    unread.note({key: born_on})
-    return {entry.key for patient in await known_with(unread, [key]) for entry in patient.entries}
+    unprojected.note({key: born_on})  # It needs the birth date to find the records of a key.
+    patients = await known_with(unprojected, [key])
+    return {entry.key for patient in patients for entry in patient.entries}
 
 
 @handles(ReviewRequested)

@@ -1,8 +1,12 @@
-"""Find the schedule of each record, which decides whether it raises a duty to review (rules 51–53)."""
+"""Find the controlled substance schedule of each record, which decides whether it creates a duty to review (rules 51–53).
+
+The duty is the prescriber's obligation to check the patient's prescription history. The drug table lists the monitored drugs
+by National Drug Code (NDC). A compound has several NDCs, and its strictest schedule counts.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 
 from handlers.drugs.products import completed
 from handlers.patients.originals import read_original
@@ -19,33 +23,53 @@ Supplied = tuple[str, PatientRecord, str]
 
 
 async def with_schedules(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[Supplied]:
-    """Return the records that raise duties, with their schedules, and with one number for each prescriber.
+    """Return the records that create a duty, with their schedules, and with one number for each prescriber.
 
-    If the drug table lacks a drug, the schedule counts that the record gives. Without any table, no record raises a duty.
+    ``records`` has pairs of a patient ID and a record. If the drug table lacks a drug, the schedule that the pharmacy reported
+    counts. If no drug table is loaded at all, no record creates a duty.
     """
-    having_duty = [one for one in records if one[1].has_duty]
-    products = {product: product.split() for product in {record.product_id for _, record in having_duty}}
-    if not products:
+    # Exempt records and those for animals have no duty.
+    with_duty = [(patient, record) for patient, record in records if record.has_duty]
+    product_ids = {record.product_id for _, record in with_duty}
+    ndcs_by_product = {product_id: product_id.split() for product_id in product_ids}
+    if not ndcs_by_product:
         return []
-    known = await drugs.knowledge_of(tx, {ndc for ndcs in products.values() for ndc in ndcs})
-    if not known.monitored and await drugs.by_ndc(tx, ()) is None:
+    drug_table = await drugs.knowledge_of(tx, {ndc for ndcs in ndcs_by_product.values() for ndc in ndcs})
+    if not drug_table.monitored and await drugs.by_ndc(tx, ()) is None:  # None means that no table is loaded.
         return []
-    listed = {
-        product: _strictest(completed(known.monitored[ndc]).schedule for ndc in ndcs if ndc in known.monitored)
-        for product, ndcs in products.items()
-    }
-    unknown = {product for product, ndcs in products.items() if not all(ndc in known for ndc in ndcs)}
-    texts = await supplies.originals(tx, [record.key for _, record in having_duty if record.product_id in unknown])
-    counted = await attribute_records(tx, [record for _, record in having_duty])
-    found = []
-    for (patient, _), record in zip(having_duty, counted, strict=True):
-        schedule = listed[record.product_id]
-        if texts and (text := texts.get(record.key)):
-            schedule = _strictest({schedule, *stated_schedules(record, text, read_original(text), known)})
+    schedule_by_product, unknown_products = _look_up_schedules(ndcs_by_product, drug_table)
+    unknown_keys = [record.key for _, record in with_duty if record.product_id in unknown_products]
+    original_texts = await supplies.originals(tx, unknown_keys)
+    # This gives all records of one prescriber's account the same prescriber number.
+    attributed = await attribute_records(tx, [record for _, record in with_duty])
+    scheduled = []
+    for (patient, _), record in zip(with_duty, attributed, strict=True):
+        schedule = schedule_by_product[record.product_id]
+        text = original_texts.get(record.key) if original_texts else None
+        if text:
+            reported_schedules = stated_schedules(record, text, read_original(text), drug_table)
+            schedule = _choose_strictest({schedule, *reported_schedules})
         if schedule:
-            found.append((patient, record, schedule))
-    return found
+            scheduled.append((patient, record, schedule))
+    return scheduled
 
 
-def _strictest(schedules: Iterable[str]) -> str:
-    return min(SCHEDULES.intersection(schedules), default="")  # as texts too, II, III, IV and V are in this order
+def _look_up_schedules(
+    ndcs_by_product: Mapping[str, Sequence[str]], drug_table: drugs.Knowledge
+) -> tuple[dict[str, str], set[str]]:
+    """Return the strictest listed schedule of each product, and the products that have an NDC that the table lacks."""
+    monitored = drug_table.monitored
+    schedule_by_product = {}
+    unknown_products = set()
+    for product_id, ndcs in ndcs_by_product.items():
+        # ``completed`` derives the details that an entry of the table leaves out.
+        schedules = (completed(monitored[ndc]).schedule for ndc in ndcs if ndc in monitored)
+        schedule_by_product[product_id] = _choose_strictest(schedules)
+        if not all(ndc in drug_table for ndc in ndcs):
+            unknown_products.add(product_id)
+    return schedule_by_product, unknown_products
+
+
+def _choose_strictest(schedules: Iterable[str]) -> str:
+    """Return the strictest of Schedules II to V, or an empty string. The numerals sort as text in that order."""
+    return min(SCHEDULES.intersection(schedules), default="")

@@ -1,4 +1,15 @@
-"""Say what a record has dispensed: which drugs, how much a day, and from which day (rules 88, 93)."""
+"""Turn a dispensation record into a supply: its drugs, its daily dose and the days that it covers (rules 88, 93).
+
+Opioid doses are compared in morphine milligram equivalents (MME). The daily MME is strength x quantity / days' supply x the
+CDC's factor for the opioid. For example, 60 tablets of oxycodone 10 mg for 30 days are 20 mg per day. The factor is 1.5, so
+the dose is 30 MME per day. If they are filled on March 1 and picked up on March 3, they cover March 3 through April 1.
+``refills.py`` may then move those days, if an earlier supply is still running.
+
+A days' supply is questionable ("doubted" in field names) if it is implausibly long, such as 300 days of an opioid. Such a
+supply counts for 30 days. Codes such as DSP07 and CDI04 are fields of ASAP, the format in which pharmacies report.
+
+This code runs for every fill of a patient, so keys are unpacked instead of converted to ``FillKey``.
+"""
 
 from __future__ import annotations
 
@@ -25,77 +36,92 @@ from store.dispensing.repeats import RecordVersion
 from store.reviews.treatments import PatientRecord, RecordKey
 
 SOLD_DAYS_MAX: Final = 90
-"""No pharmacy keeps a filled prescription longer. A later day sold is a mistake."""
+"""No pharmacy holds a filled prescription for longer than this. A later date sold is a mistake."""
 REACH_DAYS: Final = 365 + SOLD_DAYS_MAX
-"""So many days before a period, the supplies are read that may reach into it."""
-_FIRST_DAY, _LAST_DAY = date(1900, 1, 1), date(2999, 12, 31)
-"""Other dates count as one of these. The days around a date in the year 1 or 9999 may be outside the calendar."""
+"""A supply that was filled up to this many days before a period may reach into it, so it must be read too."""
+_FIRST_DAY: Final = date(1900, 1, 1)
+_LAST_DAY: Final = date(2999, 12, 31)
+"""Fill dates are clamped to this range, because date arithmetic near the year 1 or 9999 can overflow."""
 _STRICT_DAYS_MAX: Final = 100
-"""A longer supply of an opioid or of Schedule II is doubted. 21 CFR 1306.12 allows 90 days, and packs of 100 are common."""
+"""A longer opioid or Schedule II supply is questionable. 21 CFR 1306.12 allows 90 days, and packs of 100 are common."""
 _SCHEDULED_DAYS_MAX: Final = 186
-"""A longer supply of another scheduled drug is doubted. Its prescription expires after six months (21 CFR 1306.22)."""
+"""A longer supply of another scheduled drug is questionable. Its prescription expires after six months (21 CFR 1306.22)."""
 _DOUBTED_DAYS: Final = 30
-"""A doubted supply counts for the customary month. Its other days prove nothing."""
+"""A questionable supply counts for the customary month. Its other days prove nothing."""
 _TREATMENT_MARK: Final = "exempt:treatment"
+"""The flag on a stored record that an opioid treatment program dispensed."""
+_STATUS_FIELD: Final = "DSP01"
+_PRODUCT_TYPE_FIELD: Final = "DSP07"
+_UNIT_FIELD: Final = "DSP11"
+_DATE_SOLD_FIELD: Final = "DSP17"
 _NO_DOSE: Final = Dose(None, None)
 _NEW_RECORD: Final = RecordVersion()
 _REVISION_CODES: Final = ("01", "REVISE")
 """DSP01 of a revision, in a file and in JSON."""
 _GRAMS: Final = "03"
+"""The code for grams in DSP11, the unit of the quantity."""
 _SCHEDULES: Final = MappingProxyType({"01": "I", "02": "II", "03": "III", "04": "IV", "05": "V"})
 
 Kind = Literal["ndc", "other_code", "compound", "cannabis"]
 _KINDS: Final[dict[str, Kind]] = {
-    **dict.fromkeys(("02", "03", "04", "05"), "other_code"), "06": "compound", "07": "cannabis",
-}  # fmt: skip
-"""What DSP07 says about the product's number."""
+    "02": "other_code",
+    "03": "other_code",
+    "04": "other_code",
+    "05": "other_code",
+    "06": "compound",
+    "07": "cannabis",
+}
+"""The type of product ID for each code in DSP07. Any other code means a National Drug Code (NDC)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Supply:
-    """One dispensed supply. ``key`` identifies the record (rule 48). The patient uses it from ``starts_on``.
-
-    Args:
-        drugs: The monitored drug, or each monitored ingredient of a compound.
-        sold_on: The day sold, if it is known and can be true.
-        dose: The amounts of a day. Without it, they follow from the first drug and the quantity.
-        is_unknown: Whether the drug, or a part of a compound, is not known. It may be of any class.
-        days_early: What was left of the supply before, as that was dispensed.
-        days_cut: The days by which a habit of early refills, or a higher dose after it, shortens it (``with_refills``).
-        days_saved: What was left of all supplies before.
-        is_from_program: Whether an opioid treatment program dispensed it against addiction (rule 43).
-        same_as: Another record that may be the same fill.
-        is_repeat: Whether that other record counts for both. This one then counts only on its ``own_days``, if it has any.
-        paced_days: For a doubted supply, the days for which the doubted one before it has lasted.
-        version: When the record was last reported, and whether as a revision.
-        is_superseded: Whether ``same_as`` is a revision of it with another quantity. It then counts on no day.
-    """
+    """One fill, together with its daily dose and the days on which the patient uses it."""
 
     key: RecordKey
+    """The values that identify the record (rule 48), in the order of ``FillKey``."""
     prescriber: str
     filled_on: date
     starts_on: date
+    """The first day of use. For an early refill, it can be later than the day received."""
     days_supply: int
+    """The days' supply that the pharmacy reported; 0 if it is unknown."""
     drugs: tuple[Drug, ...]
+    """The monitored drug, or each monitored ingredient of a compound."""
     product: str = ""
+    """The product ID, or the IDs of a compound's ingredients separated by spaces."""
     kind: Kind = "ndc"
+    """The type of the product ID."""
     sold_on: date | None = None
+    """The day on which the patient picked it up, if that is known and plausible."""
     dose: Dose | None = None
+    """The daily dose. If it is None, the dose is calculated from the first drug and the quantity."""
     is_unknown: bool = False
+    """Whether the drug, or an ingredient of a compound, is unknown. It may then be of any class."""
     days_early: int | None = None
+    """The days that were left of the previous supply, counted from the day that supply was received."""
     days_cut: int = 0
+    """The days by which it is shortened, because of habitual early refills or because a higher dose follows it."""
     days_saved: int | None = None
+    """The days that were left of all earlier supplies together."""
     is_from_program: bool = False
+    """Whether an opioid treatment program dispensed it to treat addiction (rule 43)."""
     same_as: RecordKey | None = None
+    """The key of another record that may report the same fill."""
     is_repeat: bool = False
+    """Whether that other record counts for both. This one then counts only on its ``own_days``, if it has any."""
     own_days: tuple[date, date] | None = None
+    """For a repeat, the first and last day of the period that no other supply of the medicine covers."""
     paced_days: int = 0
+    """For a questionable supply, its estimated duration: the days since the previous questionable supply."""
     version: RecordVersion = _NEW_RECORD
+    """When the record was last reported, and whether it was reported as a revision."""
     is_superseded: bool = False
+    """Whether ``same_as`` is a revision of this record with another quantity. This one then counts on no day."""
     days: int = field(init=False)
-    """The days' supply, as far as it is believed."""
+    """The days' supply that is believed: the reported one, or 30 if that is questionable."""
     ends_on: date = field(init=False)
-    """The last day that the supply is known to cover. Without a days' supply, that is its first."""
+    """The last day that the supply is known to cover. Without a days' supply, that is its first day."""
     _classes: list[str] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -107,18 +133,34 @@ class Supply:
         object.__setattr__(self, "_classes", [drug.drug_class for drug in self.drugs])
 
     def placed(self, starts_on: date, days_early: int | None, days_cut: int, days_saved: int | None = None) -> Supply:
-        """Return the supply on other days. This is faster than ``dataclasses.replace``."""
+        """Return a copy of the supply that is used on other days. This is faster than ``dataclasses.replace``."""
+        # The arguments are in field order and positional, because this runs for every refill and keywords are slower.
         return Supply(
-            self.key, self.prescriber, self.filled_on, starts_on, self.days_supply, self.drugs, self.product, self.kind,
-            self.sold_on, self.dose, self.is_unknown, days_early, days_cut, days_saved, self.is_from_program, self.same_as,
-            paced_days=self.paced_days, version=self.version,
-        )  # fmt: skip
+            self.key,
+            self.prescriber,
+            self.filled_on,
+            starts_on,
+            self.days_supply,
+            self.drugs,
+            self.product,
+            self.kind,
+            self.sold_on,
+            self.dose,
+            self.is_unknown,
+            days_early,
+            days_cut,
+            days_saved,
+            self.is_from_program,
+            self.same_as,
+            paced_days=self.paced_days,
+            version=self.version,
+        )
 
     def as_dispensed(self) -> Supply:
-        """Return the supply without what ``with_refills`` has found out."""
+        """Return the supply on its original days, without any adjustment for refills or repeats."""
         if self.starts_on == self.received_on and not (self.days_cut or self.days_saved or self.same_as):
             return self
-        return replace(self.placed(self.received_on, None, 0), same_as=None)
+        return replace(self.placed(self.received_on, days_early=None, days_cut=0), same_as=None)
 
     @property
     def received_on(self) -> date:
@@ -128,7 +170,10 @@ class Supply:
     @property
     def may_end_on(self) -> date:
         """The last day on which the patient may still use it."""
-        return self.ends_on if self.has_days else self.starts_on + DAY * ((self.days_supply or UNKNOWN_DAYS_MAX) - 1)
+        if self.has_days:
+            return self.ends_on
+        longest_days = self.days_supply or UNKNOWN_DAYS_MAX
+        return self.starts_on + DAY * (longest_days - 1)
 
     @property
     def is_doubted(self) -> bool:
@@ -156,18 +201,19 @@ class Supply:
         amounts = self.drugs[0].amounts if self.kind == "ndc" and self.drugs else None
         if not (amounts and self.days_supply):
             return 0
-        return round(float(amounts[0].mg) * float(self.key[4]) / self.days_supply, 6)
+        _dispenser, _number, _filled_on, _fill_number, quantity, _partial_fill = self.key
+        return round(float(amounts[0].mg) * float(quantity) / self.days_supply, 6)
 
     @property
     def has_strength(self) -> bool:
-        """Whether it is known what one unit has, so that a refill is recognized under another product number."""
+        """Whether the ingredient and strength are known, so that a refill is recognized under another product ID."""
         if self.kind != "ndc" or not self.drugs:
             return False
         return bool(self.drugs[0].composition.ingredient and self.drugs[0].composition.strength)
 
     @property
     def same_drug(self) -> tuple[object, ...]:
-        """What a refill has in common with the supply before: prescriber, ingredient, strength, form and release."""
+        """The values that an ordinary refill shares with this supply: prescriber, ingredient, strength, form and release."""
         if not self.has_strength:
             return self.prescriber, *self.same_medicine
         drug = self.drugs[0]
@@ -176,12 +222,14 @@ class Supply:
 
     @property
     def same_medicine(self) -> tuple[object, ...]:
-        """What a handover has in common with the supply before: ingredient, form and release.
+        """The values that any fill must share with this supply to continue it: ingredient, form and release.
 
-        A treatment program's supplies are apart, or the days of other fills would tell investigators of them (rule 98).
+        A treatment program's supplies are kept separate. Otherwise the shifted days of other fills would reveal them to
+        investigators (rule 98).
         """
         if not self.has_strength:
-            return self.product or self.key, self.dose if self.kind == "compound" else None, self.is_from_program
+            compound_dose = self.dose if self.kind == "compound" else None
+            return self.product or self.key, compound_dose, self.is_from_program
         drug = self.drugs[0]
         return drug.composition.ingredient, drug.composition.form, drug.release, self.is_from_program
 
@@ -197,21 +245,25 @@ class Supply:
 
     @property
     def is_counted(self) -> bool:
-        """Whether its prescriber and its pharmacy count for an indicator: it is a monitored drug, or it may be."""
-        is_of_concern = any(not (drug.is_hidden or drug.is_device) for drug in self.drugs)
-        return self.is_unknown or self.kind == "cannabis" or is_of_concern
+        """Whether its prescriber and its pharmacy count toward the multiple-provider threshold: it is or may be monitored."""
+        has_monitored_drug = any(not (drug.is_hidden or drug.is_device) for drug in self.drugs)
+        return self.is_unknown or self.kind == "cannabis" or has_monitored_drug
 
     def holds(self, drug_class: str) -> bool:
-        """Tell whether anything in it is of this class."""
+        """Return whether it contains a drug of this class, such as ``opioid``."""
         return drug_class in self._classes
 
     def covers(self, day: date) -> bool:
-        """Tell whether the patient uses it on this day."""
-        return (days := self.counted_on) is not None and days[0] <= day <= days[1]
+        """Return whether the patient uses it on this day."""
+        period = self.counted_on
+        if period is None:
+            return False
+        first_on, last_on = period
+        return first_on <= day <= last_on
 
 
 def _is_too_long(drug: Drug, days: int) -> bool:
-    """Tell whether nobody gets this drug for so many days at once. A depot injection or an implant may last for months."""
+    """Return whether this days' supply is implausible for the drug. A depot injection or an implant may last for months."""
     if drug.route == "injection":
         return False
     if drug.schedule == "II" or drug.drug_class == "opioid":
@@ -225,17 +277,26 @@ def _is_methadone(drugs: Sequence[Drug]) -> bool:
 
 
 def daily_mme(supply: Supply) -> Decimal | None:
-    """Return the morphine milligram equivalents of one day; None if they are unknown, or if it is no opioid."""
+    """Return the morphine milligram equivalents of one day; None if they are unknown, or if it is not an opioid."""
     if supply.dose is not None:
         mme = supply.dose.mme
-        return mme * supply.days_supply / supply.paced_days if mme and supply.paced_days else mme
-    return _dose(supply.drugs[0], supply.key[4], "", supply.days_supply).mme if supply.drugs else None
+        if mme and supply.paced_days:  # Spread the total over the estimated days instead of the stated days.
+            return mme * supply.days_supply / supply.paced_days
+        return mme
+    if not supply.drugs:
+        return None
+    _dispenser, _number, _filled_on, _fill_number, quantity, _partial_fill = supply.key
+    return _calculate_opioid_dose(supply.drugs[0], quantity, "", supply.days_supply).mme
 
 
 def may_count(record: PatientRecord, day: str, window_days: int) -> bool:
-    """Tell whether a record may still count on a day, even if it was sold late and has waited. Only those need their text."""
+    """Return whether a record may still count on a day. Only such records need their original text to be loaded.
+
+    This allows for a late pickup, and for a refill that was deferred by up to half of its days.
+    """
     days = record.days_supply or UNKNOWN_DAYS_MAX
-    return plus(record.filled_on, max(SOLD_DAYS_MAX + days + days // 2, window_days)) >= day
+    longest_reach = SOLD_DAYS_MAX + days + days // 2
+    return plus(record.filled_on, max(longest_reach, window_days)) >= day
 
 
 def supply_of(
@@ -249,42 +310,71 @@ def supply_of(
     said_at: str = "",
     revision: int = 1,
 ) -> Supply:
-    """Return the supply of a record. ``text`` is the record as it was sent, and ``fields`` reads it.
+    """Build the supply of a record.
 
-    ``marks``, ``said_at`` and ``revision`` are the stored record's columns.
+    Args:
+        record: The stored record.
+        text: The record as the pharmacy sent it.
+        fields: A function that returns a field of that text by its ASAP code.
+        known: The drug table's entries for the record's products.
+        today: The latest plausible date sold.
+        marks: The flags that the program has set on the record.
+        said_at: The time of the transaction that last reported the record.
+        revision: The record's version number, starting at 1.
     """
-    kind = _KINDS.get(fields("DSP07"), "ndc")
-    products = record.products if kind in ("ndc", "compound") else ()
-    drugs = tuple(completed(known.monitored[ndc]) for ndc in products if ndc in known.monitored)
-    is_known = bool(products) and all(ndc in known for ndc in products) and all(map(is_identified, drugs))
+    kind = _KINDS.get(fields(_PRODUCT_TYPE_FIELD), "ndc")
+    ndcs = record.products if kind in ("ndc", "compound") else ()
+    # ``completed`` fills in the details that an entry of the drug table leaves out.
+    drugs = tuple(completed(known.monitored[ndc]) for ndc in ndcs if ndc in known.monitored)
+    is_known = bool(ndcs) and all(ndc in known for ndc in ndcs) and all(map(is_identified, drugs))
+
+    dose = _NO_DOSE
     if kind == "compound":
-        dose = _dose_of_compound(record, read_ingredients(text), fields("DSP11"), known) if is_known else _NO_DOSE
-    else:
-        dose = _dose(drugs[0], record.quantity, fields("DSP11"), record.days_supply) if drugs else _NO_DOSE
+        if is_known:
+            dose = _calculate_compound_dose(record, read_ingredients(text), fields(_UNIT_FIELD), known)
+    elif drugs:
+        dose = _calculate_opioid_dose(drugs[0], record.quantity, fields(_UNIT_FIELD), record.days_supply)
     is_from_program = _TREATMENT_MARK in marks
-    if is_from_program and _is_methadone(drugs):  # the CDC's factors are not for doses against addiction
-        dose = Dose(Decimal(0), dose.mme and dose.mme / factors()["methadone"])
+    if is_from_program and _is_methadone(drugs):
+        # The CDC's factors do not apply to addiction treatment. The dose is given in milligrams, as for buprenorphine.
+        methadone_mg = dose.mme and dose.mme / factors()["methadone"]
+        dose = Dose(Decimal(0), methadone_mg)
+
     filled_on = min(max(date.fromisoformat(record.filled_on), _FIRST_DAY), _LAST_DAY)
-    sold_on = day_in(fields("DSP17"))
-    if sold_on is not None and not filled_on <= sold_on <= min(today, filled_on + DAY * SOLD_DAYS_MAX):
-        sold_on = None
-    version = RecordVersion(said_at, is_revision=fields("DSP01") in _REVISION_CODES, is_first=revision == 1)
+    sold_on = day_in(fields(_DATE_SOLD_FIELD))
+    if sold_on is not None:
+        latest_sold_on = min(today, filled_on + DAY * SOLD_DAYS_MAX)
+        if not filled_on <= sold_on <= latest_sold_on:
+            sold_on = None
+
+    is_revision = fields(_STATUS_FIELD) in _REVISION_CODES
     return Supply(
-        record.key, record.prescriber, filled_on, sold_on or filled_on, record.days_supply, drugs, record.product_id,
-        kind, sold_on, dose, is_unknown=not is_known and kind != "cannabis", is_from_program=is_from_program,
-        version=version,
-    )  # fmt: skip
+        key=record.key,
+        prescriber=record.prescriber,
+        filled_on=filled_on,
+        starts_on=sold_on or filled_on,
+        days_supply=record.days_supply,
+        drugs=drugs,
+        product=record.product_id,
+        kind=kind,
+        sold_on=sold_on,
+        dose=dose,
+        is_unknown=not is_known and kind != "cannabis",
+        is_from_program=is_from_program,
+        version=RecordVersion(said_at, is_revision=is_revision, is_first=revision == 1),
+    )
 
 
 def supply_for_alerts(
     record: PatientRecord, row: Row, known: Knowledge, zone: tzinfo, *, said_at: str = ""
 ) -> Supply | None:
-    """Return the supply of a record if e-mailed alerts count it. ``row`` is the record as it was sent.
+    """Return the supply of a record if emailed alerts count it. ``row`` has the record's original text and its flags.
 
-    They ignore animals and exempt records (rule 43), except a treatment program's methadone.
-    ``said_at`` is the time of the record's transaction, which tells a revision from the record that it supersedes.
+    Alerts ignore animals and exempt records (rule 43), except a treatment program's methadone.
+    ``said_at`` is the time of the record's transaction, which distinguishes a revision from the record that it supersedes.
     """
-    if not record.has_duty and (_TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
+    is_exempt_or_animal = not record.has_duty
+    if is_exempt_or_animal and (_TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
         return None
     text = row["original"]
     supply = supply_of(
@@ -297,7 +387,9 @@ def supply_for_alerts(
         said_at=said_at,
         revision=row["revision"],
     )
-    return supply if record.has_duty or supply.is_clinic_methadone else None
+    if is_exempt_or_animal and not supply.is_clinic_methadone:
+        return None
+    return supply
 
 
 def reported_on(row: Row, zone: tzinfo = UTC) -> date:
@@ -309,35 +401,46 @@ def reported_on(row: Row, zone: tzinfo = UTC) -> date:
         return date.fromisoformat(row["received_on"])
     if not row["said_at"]:
         return date.max
-    return max(date.fromisoformat(row["received_on"]), as_moment(real_time_of(row["said_at"])).astimezone(zone).date())
+    received_on = date.fromisoformat(row["received_on"])
+    revised_at = as_moment(real_time_of(row["said_at"]))
+    return max(received_on, revised_at.astimezone(zone).date())
 
 
 @lru_cache(maxsize=4096)  # Refills repeat their dose, and each recount reads them again.
-def _dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:
+def _calculate_opioid_dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:
     return daily_dose(drug, quantity, unit, days) if drug.drug_class == "opioid" else _NO_DOSE
 
 
-def _dose_of_compound(record: PatientRecord, ingredients: Sequence[Original], unit: str, known: Knowledge) -> Dose:
+def _calculate_compound_dose(
+    record: PatientRecord, ingredients: Sequence[Original], unit: str, known: Knowledge
+) -> Dose:
     """Add up the opioids that went into a compound, if their quantities are certain.
 
-    They are not for a cream, which is not swallowed; for a partial fill, whose ingredients may be those of the whole; and if an
-    ingredient has no unit or repeats the quantity of the mixture.
+    The quantities are uncertain for a cream, which is not swallowed, and for a partial fill, whose ingredients may be those of
+    the whole prescription. They are also uncertain if an ingredient has no unit or repeats the quantity of the mixture.
     """
     if unit == _GRAMS or record.partial_fill or len(ingredients) != len(record.products):
         return _NO_DOSE
     doses = []
     for ndc, ingredient in zip(record.products, ingredients, strict=True):
-        if ndc in known.monitored and (drug := completed(known.monitored[ndc])).drug_class == "opioid":
-            quantity = canonical_quantity(ingredient("CDI04"))
-            if drug.route != "oral" or not ingredient("CDI05") or quantity in ("", record.quantity):
-                return _NO_DOSE
-            doses.append(daily_dose(drug, quantity, ingredient("CDI05"), record.days_supply))
+        if ndc not in known.monitored:
+            continue
+        drug = completed(known.monitored[ndc])
+        if drug.drug_class != "opioid":
+            continue
+        quantity = canonical_quantity(ingredient("CDI04"))
+        ingredient_unit = ingredient("CDI05")
+        if drug.route != "oral" or not ingredient_unit or quantity in ("", record.quantity):
+            return _NO_DOSE
+        doses.append(daily_dose(drug, quantity, ingredient_unit, record.days_supply))
     amounts = [dose.mme for dose in doses if dose.mme is not None]
-    return Dose(sum(amounts, Decimal(0)), None) if amounts and len(amounts) == len(doses) else _NO_DOSE
+    if not amounts or len(amounts) != len(doses):
+        return _NO_DOSE
+    return Dose(sum(amounts, Decimal(0)), None)
 
 
 def stated_schedules(record: PatientRecord, text: str, fields: Original, known: Knowledge) -> set[str]:
-    """Return the schedules that a record itself gives for what the drug table does not know (DSP34, CDI06)."""
+    """Return the schedules that the pharmacy reported for products that the drug table lacks (DSP34, CDI06)."""
     codes = {fields("DSP34")}
     for ndc, ingredient in zip(record.products, read_ingredients(text), strict=False):
         if ndc not in known:
@@ -350,4 +453,4 @@ def day_in(text: str) -> date | None:
     try:
         return date.fromisoformat(text) if text else None
     except ValueError:
-        return None  # the record has a warning
+        return None  # Validation has already given the record a warning.

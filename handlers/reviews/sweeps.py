@@ -1,4 +1,8 @@
-"""Email prescribers about clinical alerts and due reviews, without naming any patient (rules 27, 29, 55)."""
+"""Email prescribers about clinical alerts and due reviews, without naming any patient (rules 27, 29, 55).
+
+These are daily scheduled jobs (sweeps). Each one yields after a page of prescribers, so that it runs in short steps. A review is
+a prescriber's check of a patient's prescription history. An email's ``occasion`` is its deduplication key.
+"""
 
 from __future__ import annotations
 
@@ -25,23 +29,28 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
 
     The occasion has the day of the newest alert. So alerts of a missed day are sent later, and none is sent twice.
     """
-    tx, today = context.tx, context.today
-    window = timedelta(days=context.policy.alert_window_days)
-    last_on = await sweep_runs.last_before(tx, "clinical_alerts", today) or today - timedelta(days=1)
-    noticed: dict[str, list[CrossingCount]] = defaultdict(list)
-    async for page in alerts.crossing_counts(tx, from_on=today - EMAIL_PERIOD, today=today, raised_from=today - window):
-        for one in page:
-            noticed[one.prescriber].append(one)
-    if not noticed:
+    tx = context.tx
+    today = context.today
+    raised_from = today - timedelta(days=context.policy.alert_window_days)
+    last_run_on = await sweep_runs.last_before(tx, "clinical_alerts", today) or today - timedelta(days=1)
+    # Each count has the alerts that were detected (``noticed_on``) for one DEA number or NPI on one day.
+    counts_by_number: dict[str, list[CrossingCount]] = defaultdict(list)
+    async for page in alerts.crossing_counts(tx, from_on=today - EMAIL_PERIOD, today=today, raised_from=raised_from):
+        for count in page:
+            counts_by_number[count.prescriber].append(count)
+    if not counts_by_number:
         return
     async for prescribers in reviews.prescribers(tx):
         for prescriber in prescribers:
-            mine = [count for number in prescriber.numbers for count in noticed.get(number, ())]
-            if mine:
-                newest = max(count.noticed_on for count in mine)
-                since = min(last_on, newest)
-                _send_alert_digest(context, prescriber, newest, [count for count in mine if count.noticed_on >= since])
-                await change(context, partial(_mark_alerts_sent, counts=mine, raised_from=today - window))
+            own_counts = [count for number in prescriber.numbers for count in counts_by_number.get(number, ())]
+            if not own_counts:
+                continue
+            newest_on = max(count.noticed_on for count in own_counts)
+            report_from = min(last_run_on, newest_on)
+            reported_counts = [count for count in own_counts if count.noticed_on >= report_from]
+            _send_alert_digest(context, prescriber, newest_on, reported_counts)
+            # ``change`` runs the function in a write transaction, now or in a later step of the job.
+            await change(context, partial(_mark_alerts_sent, counts=own_counts, raised_from=raised_from))
         yield
 
 
@@ -52,15 +61,15 @@ async def _mark_alerts_sent(context: Context, *, counts: Sequence[CrossingCount]
 def _send_alert_digest(
     context: Context, prescriber: Prescriber, noticed_on: date, counts: Sequence[CrossingCount]
 ) -> None:
-    facts: dict[str, str | int] = {"name": prescriber.name, "alert_count": sum(count.alerts for count in counts)}
-    if doubtful := sum(count.doubtful for count in counts):
-        facts["doubtful_count"] = doubtful
-    if with_doubted_fill := sum(count.with_doubted_fill for count in counts):
-        facts["doubted_fill_count"] = with_doubted_fill
+    variables: dict[str, str | int] = {"name": prescriber.name, "alert_count": sum(count.alerts for count in counts)}
+    if probable_match_count := sum(count.doubtful for count in counts):
+        variables["doubtful_count"] = probable_match_count
+    if questionable_fill_count := sum(count.with_doubted_fill for count in counts):
+        variables["doubted_fill_count"] = questionable_fill_count
     context.notify(
         "review.alert_digest",
         prescriber.email,
-        facts,
+        variables,
         occasion=f"{prescriber.account_id}:{noticed_on.isoformat()}",
         is_per_address=False,
         due_at=context.reminders_due_at,
@@ -86,11 +95,13 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     if not counts:
         return
     async for prescribers in reviews.prescribers(tx):
-        for prescriber in prescribers:  # a prescriber may have two numbers but gets one e-mail
-            mine = sum((counts[number] for number in prescriber.numbers if number in counts), ReviewCounts())
-            has_reviews = mine.due + mine.overdue > 0
-            if mine.has_turn or (is_weekly_reminder and has_reviews):
-                _send_review_digest(context, prescriber, mine)
+        for prescriber in prescribers:
+            # A prescriber may have several numbers, but gets one email.
+            total = sum((counts[number] for number in prescriber.numbers if number in counts), ReviewCounts())
+            has_reviews = total.due + total.overdue > 0
+            has_triggering_due_date = total.has_turn
+            if has_triggering_due_date or (is_weekly_reminder and has_reviews):
+                _send_review_digest(context, prescriber, total)
         yield
 
 

@@ -1,4 +1,11 @@
-"""Find the clinical alerts that are e-mailed to prescribers, on the same supplies as a report has (rule 29)."""
+"""Find the clinical alerts that are emailed to prescribers, from the same supplies that a patient report uses (rule 29).
+
+A supply is a fill with its daily dose and the days that it covers. A crossing is an alert: the day on which a patient reached a
+risk threshold, and a prescriber to notify. Its basis is the evidence, including how certain it is. Fills are counted in groups,
+because records with different spellings may belong to one person. MME stands for morphine milligram equivalents.
+
+Days in mappings are text (YYYY-MM-DD), and an empty day means "from the first record".
+"""
 
 from __future__ import annotations
 
@@ -30,22 +37,25 @@ from store.patients import alerts
 from store.patients.alert_notices import Risk, is_news
 from store.patients.alerts import Basis, Crossing
 from store.reviews import supplies, treatments
-from store.reviews.treatments import RETURNED, RecordKey, Treatment, month_of
+from store.reviews.treatments import RETURNED, PatientRecord, RecordKey, Treatment, month_of
 
-_SCHEDULES_EDITION, _ALERTS_EDITION = "3", "4"
+# These are the versions of the counting rules. Raising one makes the projection recount every patient.
+_SCHEDULES_EDITION = "3"
+_ALERTS_EDITION = "4"
+_STREET_FIELD = "PAT12"
 
 
 class _Fill(NamedTuple):
-    """A supply that alerts count. ``is_earlier`` if an earlier release has judged it.
-
-    A fill that an upgrade returned to its person counts as imported: it is new here, but no news.
-    """
+    """A supply that alerts count."""
 
     patient_id: str
     supply: Supply
     row: Row
+    """The stored record, with its original text."""
     is_imported: bool
+    """Whether it came from the previous system, or an upgrade moved it from an animal to a person. Neither is news."""
     is_earlier: bool
+    """Whether an earlier release has already evaluated it."""
 
     @property
     def origin(self) -> Origin:
@@ -55,12 +65,14 @@ class _Fill(NamedTuple):
 
 
 class _Group(NamedTuple):
-    """The fills of persons who count together. With ``has_doubted_fill``, some are counted at a dose that they may hide."""
+    """The fills of persons who are counted together."""
 
     persons: Sequence[str]
     fills: Mapping[RecordKey, _Fill]
     is_doubtful: bool = False
+    """Whether the persons are only a probable match."""
     has_doubted_fill: bool = False
+    """Whether questionable fills are counted at the higher dose that they may hide."""
 
 
 class _GroupAlert(NamedTuple):
@@ -72,7 +84,7 @@ class _GroupAlert(NamedTuple):
 
 
 def rules_of(policy: Policy) -> str:
-    """Return the editions of the rules that a site uses. If one changes, every patient is counted again."""
+    """Return the versions of the rules that a site uses. If one changes, every patient is counted again."""
     return f"{_SCHEDULES_EDITION}.{_ALERTS_EDITION}" if any(switched_on(policy)) else _SCHEDULES_EDITION
 
 
@@ -107,71 +119,102 @@ async def crossings_with_bases(
     policy: Policy,
     linked: Collection[str] = (),
 ) -> dict[Crossing, Basis]:
-    """Return the thresholds that each patient's supplies crossed since a day.
+    """Return the alerts of each patient from that patient's day in ``since``, with the evidence for each.
 
-    ``courses`` are those counted before. One that still runs is read from its beginning, because each refill may wait.
-    The ``linked`` patients may be one person with another of them, so all are read from the same day.
+    ``whose`` finds the patient of a record. ``courses`` are the stored courses of treatment. ``linked`` has the patients who
+    may be the same person as another of them.
     """
     if not any(switched_on(policy)) or not since:
         return {}
-    earliest = dict(since)
-    for course in courses:
-        if course.ends_on >= since[course.patient_id]:
-            earliest[course.patient_id] = min(earliest[course.patient_id], course.began_on)
-    earliest |= dict.fromkeys(linked, min((earliest[patient] for patient in linked), default=""))
-    groups = await _groups(tx, await _fills_since(tx, whose, earliest, policy))
+    first_days = _find_first_days_to_read(since, courses, linked)
+    fills = await _load_fills(tx, whose, first_days, policy)
+    groups = await _group_fills(tx, fills)
     groups = await _separate_shared_numbers(tx, groups)
     groups = [_drop_superseded(group) for group in groups]
     if policy.alert_daily_mme:
-        groups += [doubted for group in groups if (doubted := _with_doubted_fills(group))]
+        # A group with questionable fills is counted a second time, at the higher dose.
+        worst_cases = [_build_worst_case(group) for group in groups]
+        groups += [group for group in worst_cases if group is not None]
     group_alerts: list[_GroupAlert] = []
     for group in groups:
         group_alerts += _find_group_alerts(group, since, policy)
     return {
-        alert.crossing: _basis_of(alert)
+        alert.crossing: _build_basis(alert)
         for alert in _merge_repeated_alerts(group_alerts)
         if alert.crossing.raised_on >= since[alert.crossing.patient_id]
     }
 
 
-async def _fills_since(
-    tx: Transaction, whose: PatientLookup, earliest: Mapping[str, str], policy: Policy
+def _find_first_days_to_read(
+    since: Mapping[str, str], courses: Iterable[Treatment], linked: Collection[str]
+) -> dict[str, str]:
+    """Return the day from which each patient's fills are needed.
+
+    A course that is still running is read from its beginning, because each early refill may defer the next one. Patients who
+    may be the same person are all read from the same day.
+    """
+    first_days = dict(since)
+    for course in courses:
+        if course.ends_on >= since[course.patient_id]:
+            first_days[course.patient_id] = min(first_days[course.patient_id], course.began_on)
+    first_linked_day = min((first_days[patient] for patient in linked), default="")
+    first_days |= dict.fromkeys(linked, first_linked_day)
+    return first_days
+
+
+async def _load_fills(
+    tx: Transaction, lookup: PatientLookup, first_days: Mapping[str, str], policy: Policy
 ) -> dict[RecordKey, _Fill]:
-    """Return the fills that may count on each patient's day or later."""
-    window = policy.alert_window_days
-    reach = max(REACH_DAYS, window)
-    months = {key: month_of(day and plus(day, -reach)) for key, day in whose.by_key(earliest).items()}
-    owned = {
-        record.key: (patient, record)
-        for record in await attribute_records(tx, await treatments.records_since(tx, months))
-        if (patient := whose.owner_of(record)) is not None and may_count(record, earliest[patient], window)
-    }
-    known = await knowledge_of(tx, {ndc for _, record in owned.values() for ndc in record.products})
-    sent, earlier_seq, zone = await supplies.as_sent(tx, owned), await alerts.earlier_seq(tx), policy.zone
+    """Return the fills that may count on each patient's first day or later."""
+    window_days = policy.alert_window_days
+    lookback_days = max(REACH_DAYS, window_days)
+    first_months = {}
+    for patient_key, day in lookup.by_key(first_days).items():
+        first_months[patient_key] = month_of(plus(day, -lookback_days) if day else "")
+    records = await treatments.records_since(tx, first_months)
+    relevant: dict[RecordKey, tuple[str, PatientRecord]] = {}
+    for record in await attribute_records(tx, records):
+        patient_id = lookup.owner_of(record)
+        if patient_id is not None and may_count(record, first_days[patient_id], window_days):
+            relevant[record.key] = (patient_id, record)
+
+    drug_table = await knowledge_of(tx, {ndc for _, record in relevant.values() for ndc in record.products})
+    original_rows = await supplies.as_sent(tx, relevant)
+    last_seq_before_upgrade = await alerts.earlier_seq(tx)
+    time_zone = policy.zone
     fills = {}
-    for key, (patient, record) in owned.items():
-        row = sent.get(key)
-        if row is not None and (supply := supply_for_alerts(record, row, known, zone, said_at=row["said_at"])):
-            counts_as_imported = is_imported(row["said_at"]) or RETURNED in row["marks"]
-            fills[key] = _Fill(patient, supply, row, counts_as_imported, is_earlier=row["seq"] <= earlier_seq)
+    for key, (patient_id, record) in relevant.items():
+        row = original_rows.get(key)
+        if row is None:
+            continue
+        reported_at = row["said_at"]
+        supply = supply_for_alerts(record, row, drug_table, time_zone, said_at=reported_at)
+        if supply is None:
+            continue
+        # The flag ``RETURNED`` is on a person's record that an earlier release stored as an animal's.
+        counts_as_imported = is_imported(reported_at) or RETURNED in row["marks"]
+        is_earlier = row["seq"] <= last_seq_before_upgrade
+        fills[key] = _Fill(patient_id, supply, row, counts_as_imported, is_earlier)
     return fills
 
 
-async def _groups(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> list[_Group]:
-    """Return the fills that count together (rule 82). Most patients are written alike everywhere, and count alone."""
+async def _group_fills(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> list[_Group]:
+    """Group the fills that count together (rule 82). Most patients have the same details in every record, and count alone."""
     by_patient: dict[str, dict[RecordKey, _Fill]] = defaultdict(dict)
     for key, fill in fills.items():
         by_patient[fill.patient_id][key] = fill
-    uniform = [patient for patient, own in by_patient.items() if _is_written_alike(own.values())]
+    uniform = [patient for patient, own_fills in by_patient.items() if _have_same_details(own_fills.values())]
     groups = []
-    for together in await counted_together(tx, by_patient, uniform=uniform):
-        records = (entry.record for person in together.persons for entry in person.entries)
-        persons = [person.patient_id for person in together.persons]
-        groups.append(_Group(persons, {key: fills[key] for key in records if key in fills}, together.is_doubtful))
+    for match in await counted_together(tx, by_patient, uniform=uniform):
+        record_keys = (entry.record for person in match.persons for entry in person.entries)
+        person_ids = [person.patient_id for person in match.persons]
+        matched_fills = {key: fills[key] for key in record_keys if key in fills}
+        groups.append(_Group(person_ids, matched_fills, match.is_doubtful))
+    # The fills that are in no group so far form one group for each patient.
     for group in groups:
         for key, fill in group.fills.items():
             by_patient[fill.patient_id].pop(key, None)
-    return groups + [_Group([patient], rest) for patient, rest in by_patient.items() if rest]
+    return groups + [_Group([patient], remaining) for patient, remaining in by_patient.items() if remaining]
 
 
 async def _separate_shared_numbers(tx: Transaction, groups: Sequence[_Group]) -> list[_Group]:
@@ -198,20 +241,25 @@ def _drop_superseded(group: _Group) -> _Group:
     return group._replace(fills={key: fill for key, fill in group.fills.items() if key not in superseded})
 
 
-def _with_doubted_fills(group: _Group) -> _Group | None:
-    """Return the group with the doses that its doubted fills may hide; None if it has no such fill."""
-    higher = at_higher_dose([fill.supply for fill in group.fills.values()])
-    if not higher:
+def _build_worst_case(group: _Group) -> _Group | None:
+    """Return the group with the doses that its questionable fills may hide, or None if it has no such fill."""
+    higher_doses = at_higher_dose([fill.supply for fill in group.fills.values()])
+    if not higher_doses:
         return None
-    fills = (fill._replace(supply=higher.get(key, fill.supply)) for key, fill in group.fills.items())
+    fills = (fill._replace(supply=higher_doses.get(key, fill.supply)) for key, fill in group.fills.items())
     return group._replace(fills={fill.supply.key: fill for fill in fills}, has_doubted_fill=True)
 
 
-def _is_written_alike(fills: Collection[_Fill]) -> bool:
-    if len(fills) == 1 or len({(fill.row["dispenser"], patient_text(fill.row["original"])) for fill in fills}) == 1:
+def _have_same_details(fills: Collection[_Fill]) -> bool:
+    """Return whether all these records describe the patient in the same way. The cheap comparisons come first."""
+    if len(fills) == 1:
+        return True
+    reported_texts = {(fill.row["dispenser"], patient_text(fill.row["original"])) for fill in fills}
+    if len(reported_texts) == 1:
         return True
     entries = differing_in(fill.row for fill in fills)
-    return len({(entry.traits, entry.zip, entry.original("PAT12")) for entry in entries}) == 1
+    details = {(entry.traits, entry.zip, entry.original(_STREET_FIELD)) for entry in entries}
+    return len(details) == 1
 
 
 def _find_group_alerts(group: _Group, since: Mapping[str, str], policy: Policy) -> Iterator[_GroupAlert]:
@@ -246,12 +294,14 @@ def _merge_repeated_alerts(group_alerts: Iterable[_GroupAlert]) -> list[_GroupAl
     indexes_by_recipient: dict[tuple[str, str], list[int]] = defaultdict(list)
     for alert in sorted(group_alerts, key=_alert_order):
         indexes = indexes_by_recipient[alert.crossing.rule, alert.crossing.prescriber]
-        repeated = next((index for index in reversed(indexes) if _is_repetition(alert, merged[index].risk)), None)
-        if repeated is None:
+        for index in reversed(indexes):
+            earlier = merged[index]
+            if _is_repetition(alert, earlier.risk):
+                merged[index] = earlier._replace(risk=_extend_risk(earlier.risk, alert.risk))
+                break
+        else:
             indexes.append(len(merged))
             merged.append(alert)
-        else:
-            merged[repeated] = merged[repeated]._replace(risk=_extend_risk(merged[repeated].risk, alert.risk))
     return merged
 
 
@@ -260,6 +310,7 @@ def _alert_order(alert: _GroupAlert) -> tuple[str, bool, bool, Sequence[str]]:
 
 
 def _is_repetition(alert: _GroupAlert, earlier: Risk) -> bool:
+    """Return whether an alert concerns the same person as an earlier one, follows it closely, and adds nothing new."""
     if earlier.persons.isdisjoint(alert.risk.persons):
         return False
     if not is_short_gap(earlier.last_on, date.fromisoformat(alert.crossing.raised_on)):
@@ -278,8 +329,11 @@ def _extend_risk(risk: Risk, repetition: Risk) -> Risk:
     )
 
 
-def _basis_of(alert: _GroupAlert) -> Basis:
-    basis = Basis(alert.group.is_doubtful, "new", alert.group.has_doubted_fill, alert.risk)
+def _build_basis(alert: _GroupAlert) -> Basis:
+    """Return the evidence for an alert. Its ``fills`` says whether they are new, from before the last upgrade, or both."""
+    basis = Basis(
+        is_doubtful=alert.group.is_doubtful, fills="new", has_doubted_fill=alert.group.has_doubted_fill, risk=alert.risk
+    )
     if not alert.risk.predates_upgrade:
         return basis
     return basis._replace(fills="earlier" if alert.risk.new_fill_on is None else "continued")

@@ -1,7 +1,11 @@
-"""Courses of treatment, and when a patient's record must be reviewed (rules 51–55).
+"""Build courses of treatment, and decide when a prescriber must review a patient's prescription history (rules 51–55).
 
-A course is the union of its supplies. Each supply covers its days and the gap that may follow. So a record can be added to a
-course in any order, without the older records. Days are texts (YYYY-MM-DD), as in the tables: they sort like dates.
+A course is a series of fills for one patient from one prescriber. Each fill covers its days' supply and an allowed gap after
+it, and a course is the union of these periods. So a record can be added to a course in any order, without the older records.
+A review is missed if a prescription needed one and none was made in time.
+
+Days are text (YYYY-MM-DD), as in the tables, and sort like dates. This code runs for every record, so it builds each
+``Treatment`` from positional arguments, which is faster than using keywords or ``_replace``.
 """
 
 from __future__ import annotations
@@ -16,17 +20,17 @@ from handlers.program.policy import Policy
 from store.reviews.treatments import FUTURE_DUTY, PatientRecord, Treatment
 
 SCHEDULES: Final = frozenset({"II", "III", "IV", "V"})
-"""The schedules that raise duties."""
+"""The schedules that create a duty to review."""
 
 DAY: Final = timedelta(days=1)
 _DAY_CHARS = len("YYYY-MM-DD")
-_BEGINNING = attrgetter("began_on", "prescribed_on")
+_START_ORDER = attrgetter("began_on", "prescribed_on")
 _OVERDUE_DAYS_MAX = 3660
 
 
-@lru_cache(maxsize=16_384)  # the same days again and again
+@lru_cache(maxsize=16_384)  # The same days come up again and again.
 def plus(day: str, days: int) -> str:
-    """Return the day that comes so many days after another; outside the calendar its first or last day.
+    """Add a number of days to a day. The result is clamped to the range of the calendar.
 
     A record may name any date written. One from the year 1 must not stop the projection for all patients.
     """
@@ -35,106 +39,142 @@ def plus(day: str, days: int) -> str:
 
 
 def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Policy) -> Treatment:
-    """Return the course that one record makes alone (rule 54). ``with_reviews`` then adds the reviews.
+    """Return the course that consists of one record, without any reviews yet (rule 54).
 
-    A prescription for more than 72 hours is missed until a review in time is found (rule 51), unless it was written before
-    the first day of duty, or was hidden from the prescriber.
+    A prescription for more than 72 hours counts as missed until a timely review is found (rule 51). That does not apply if it
+    was written before the duty to review took effect, or if the record was hidden from the prescriber.
     """
-    needs_review = record.days_supply > policy.review_supply_days_max and record.written_on >= _first_day(policy)
-    needs_review &= record.has_duty != FUTURE_DUTY
+    needs_review = (
+        record.days_supply > policy.review_supply_days_max
+        and record.written_on >= _get_duty_start(policy)
+        and record.has_duty != FUTURE_DUTY  # The prescriber could not see such a record at the time.
+    )
     filled_on = record.filled_on
     supply_ends_on = plus(filled_on, max(record.days_supply - 1, 0))
+    ends_on = plus(supply_ends_on, policy.treatment_gap_days + 1)
+    missed = record.written_on if needs_review else ""
     return Treatment(
         patient_id,
         record.prescriber,
-        filled_on,
-        record.written_on,
-        filled_on,
+        filled_on,  # began_on
+        record.written_on,  # prescribed_on
+        filled_on,  # last_filled_on
         supply_ends_on,
-        plus(supply_ends_on, policy.treatment_gap_days + 1),
-        1,
-        int(schedule == "V"),
-        None,
-        None,
-        record.written_on if needs_review else "",
+        ends_on,
+        1,  # records
+        int(schedule == "V"),  # is_schedule_v_only
+        None,  # reviewed_on
+        None,  # due_on
+        missed,
     )
 
 
-def _first_day(policy: Policy) -> str:
+def _get_duty_start(policy: Policy) -> str:
+    """Return the day on which the duty to review takes effect, or an empty string, which sorts before every day."""
     return policy.begins_on.isoformat() if policy.begins_on else ""
 
 
 def join(courses: Iterable[Treatment]) -> list[Treatment]:
     """Join the courses of one patient and prescriber where one begins before the other has ended (rule 54)."""
     joined: list[Treatment] = []
-    for course in sorted(courses, key=_BEGINNING):
+    for course in sorted(courses, key=_START_ORDER):
         if joined and course.began_on <= joined[-1].ends_on:
-            joined[-1] = _continued(joined[-1], course)
+            joined[-1] = _merge_courses(joined[-1], course)
         else:
             joined.append(course)
     return joined
 
 
-def _continued(first: Treatment, second: Treatment) -> Treatment:
+def _merge_courses(first: Treatment, second: Treatment) -> Treatment:
     """Return two courses as one. The first does not begin later than the second."""
     longer = first if first.supply_ends_on > second.supply_ends_on else second
+    reviewed_on = max(first.reviewed_on or "", second.reviewed_on) if second.reviewed_on else first.reviewed_on
     return Treatment(
-        *first[:4],
+        first.patient_id,
+        first.prescriber,
+        first.began_on,
+        first.prescribed_on,
         max(first.last_filled_on, second.last_filled_on),
         longer.supply_ends_on,
         longer.ends_on,
         first.records + second.records,
         first.is_schedule_v_only & second.is_schedule_v_only,
-        max(first.reviewed_on or "", second.reviewed_on) if second.reviewed_on else first.reviewed_on,
-        None,
-        _union(first.missed, second.missed),
+        reviewed_on,
+        None,  # The due date is calculated when the reviews are applied.
+        _merge_day_lists(first.missed, second.missed),
     )
 
 
-def _union(days: str, more: str) -> str:
-    """Return two sorted lists of days as one. Mostly all new days come last."""
-    if days.endswith(more):  # several drugs of one day
+def _merge_day_lists(days: str, new_days: str) -> str:
+    """Merge two sorted, space-separated lists of days. Usually all the new days come last."""
+    if days.endswith(new_days):  # Several drugs were prescribed on one day.
         return days
-    if days[-_DAY_CHARS:] < more[:_DAY_CHARS]:
-        return f"{days} {more}".strip()
-    return " ".join(sorted({*days.split(), *more.split()}))
+    if days[-_DAY_CHARS:] < new_days[:_DAY_CHARS]:
+        return f"{days} {new_days}".strip()
+    return " ".join(sorted({*days.split(), *new_days.split()}))
 
 
 def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy) -> Treatment:
-    """Return the course with its last review, the day when the next one is due, and what was missed (rules 51-53, 55).
+    """Return the course with its last review, the due date of the next one, and the missed reviews (rules 51-53, 55).
 
     A review counts from the window before the first prescription to the end of the course. A course without a duty, or one that
-    ends before the first reminder, has no next review. No review is due before the first day of duty, and a course that began
+    ends before the first reminder, has no next review. No review is due before the duty takes effect, and a course that began
     earlier counts from that day if it has no review.
+
+    The steps are not separate functions, because this runs for every course that the projection touches.
     """
-    last, missed = course.reviewed_on, course.missed
-    for day in reviewed_on:
-        if (last or "") < day <= course.ends_on:
-            last = day
-        # A review is in time on the date written and in the days before it, one by default (rule 51).
-        for later in range(policy.review_window_days + 1):
-            if (in_time := plus(day, later)) in missed:
-                missed = f" {missed}".replace(f" {in_time}", "").lstrip()
-    if last and last < min(plus(course.prescribed_on, -policy.review_window_days), course.began_on):
-        last = None
-    due: str | None = None
-    first_day = _first_day(policy)
-    if course.ends_on >= first_day and (is_continuous(course) or is_prolonged(course, policy)):
-        days = policy.review_days_schedule_v if course.is_schedule_v_only else policy.review_days
-        due = max(plus(last or max(course.began_on, first_day), days), first_day)
-        if plus(due, -max(policy.review_reminder_days or (0,))) > course.ends_on:
-            due = None
-    found = last, due, missed
-    return course if course[-3:] == found else Treatment._make(course[:-3] + found)
+    # Apply the reviews. ``missed`` has the dates written that had no timely review, separated by spaces.
+    last_review_on = course.reviewed_on
+    missed = course.missed
+    for review_day in reviewed_on:
+        if (last_review_on or "") < review_day <= course.ends_on:
+            last_review_on = review_day
+        # A review is timely on the date written and in the days before it, one by default (rule 51).
+        for days_after_review in range(policy.review_window_days + 1):
+            written_on = plus(review_day, days_after_review)
+            if written_on in missed:
+                missed = f" {missed}".replace(f" {written_on}", "").lstrip()
+    if last_review_on:
+        window_start = min(plus(course.prescribed_on, -policy.review_window_days), course.began_on)
+        if last_review_on < window_start:
+            last_review_on = None
+
+    # Calculate when the next review is due.
+    due_on: str | None = None
+    duty_start = _get_duty_start(policy)
+    if course.ends_on >= duty_start and (is_continuous(course) or is_prolonged(course, policy)):
+        interval_days = policy.review_days_schedule_v if course.is_schedule_v_only else policy.review_days
+        interval_start = last_review_on or max(course.began_on, duty_start)
+        due_on = max(plus(interval_start, interval_days), duty_start)
+        reminder_lead_days = max(policy.review_reminder_days or (0,))
+        if plus(due_on, -reminder_lead_days) > course.ends_on:
+            due_on = None
+
+    if course.reviewed_on == last_review_on and course.due_on == due_on and course.missed == missed:
+        return course
+    return Treatment(
+        course.patient_id,
+        course.prescriber,
+        course.began_on,
+        course.prescribed_on,
+        course.last_filled_on,
+        course.supply_ends_on,
+        course.ends_on,
+        course.records,
+        course.is_schedule_v_only,
+        last_review_on,
+        due_on,
+        missed,
+    )
 
 
 def is_continuous(course: Treatment) -> bool:
-    """Tell whether one record has followed another (rule 54)."""
+    """Return whether the course has fills on more than one day (rule 54)."""
     return course.last_filled_on > course.began_on
 
 
 def is_prolonged(course: Treatment, policy: Policy) -> bool:
-    """Tell whether the supplies span more than 90 days (rule 54)."""
+    """Return whether the supplies span more than the policy's limit, 90 days by default (rule 54)."""
     return course.supply_ends_on >= plus(course.began_on, policy.treatment_prolonged_days)
 
 
@@ -143,7 +183,7 @@ def reminded_on(today: date, policy: Policy) -> list[date]:
 
     Nobody is reminded of what has been overdue for ten years.
     """
-    ahead = [today + DAY * days for days in policy.review_reminder_days]
-    step = policy.review_overdue_days
-    overdue = [today - DAY * days for days in range(step, _OVERDUE_DAYS_MAX, step)]
-    return sorted({*ahead, *overdue})
+    upcoming = [today + DAY * days for days in policy.review_reminder_days]
+    interval_days = policy.review_overdue_days
+    overdue = [today - DAY * days for days in range(interval_days, _OVERDUE_DAYS_MAX, interval_days)]
+    return sorted({*upcoming, *overdue})
