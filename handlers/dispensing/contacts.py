@@ -1,4 +1,8 @@
-"""Take files and zero reports from the contact of a pharmacy, and limit them to that person's pharmacies (rules 42, 47, 61)."""
+"""Accept files and zero reports from a pharmacy's contact, but only for that person's pharmacies (rules 42, 47, 61).
+
+A contact is an email address in the register of dispensers, whose owner can submit through a portal. A zero report states
+that a pharmacy dispensed nothing in a period. A pharmacy's numbers are its DEA, NPI and NCPDP numbers.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ from store.contract import as_text
 from store.dispensing import dispensations, dispensers, submissions
 from store.dispensing.dispensers import Dispenser
 
-_NUMBER_FIELDS = ("PHA01", "PHA02", "PHA03")
+_NUMBER_FIELDS = ("PHA01", "PHA02", "PHA03")  # The ASAP fields of the NPI, NCPDP and DEA numbers.
 
 
 def prepare_file_uploaded(message: DispensationFileUploaded, context: PrepareContext) -> ReadSubmission:
@@ -36,13 +40,17 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, ReadSu
 
     No setting softens this check, and a file that fails it leaves no trace in another pharmacy's lists.
     """
-    message, read = context.message, context.prepared
+    message = context.message
+    read = context.prepared
     contact = normalise_address(message.contact)
-    own = await _pharmacies_of(context, contact)
-    for one in read.pharmacies:
-        if errors := [fault for fault in one.faults if fault.severity == "error" and fault.field in _NUMBER_FIELDS]:
-            raise Refuse("not_your_pharmacy", f"{errors[0].message} Nothing of the file is stored.", field="content")
-    _check_own({one.dispenser for one in read.pharmacies} | await _voided(context, read, contact), own, "content")
+    own_pharmacies = await _load_own_pharmacies(context, contact)
+    for pharmacy in read.pharmacies:
+        for fault in pharmacy.faults:
+            if fault.severity == "error" and fault.field in _NUMBER_FIELDS:
+                raise Refuse("not_your_pharmacy", f"{fault.message} Nothing of the file is stored.", field="content")
+    numbers = {pharmacy.dispenser for pharmacy in read.pharmacies}
+    numbers |= await _find_voided_pharmacies(context, read, contact)
+    _refuse_other_pharmacies(numbers, own_pharmacies, "content")
     if message.is_from_form:
         await refuse_unless_whole(context, read, file_name=message.file_name or "", contact=contact)
     return await store_submission(
@@ -56,60 +64,74 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
     message = context.message
     contact = normalise_address(message.contact or "")
     if contact:
-        _check_own({message.dispenser}, await _pharmacies_of(context, contact), "dispenser")
-    known = await dispensers.get(context.tx, message.dispenser)
-    if known is None:
+        _refuse_other_pharmacies({message.dispenser}, await _load_own_pharmacies(context, contact), "dispenser")
+    registered = await dispensers.get(context.tx, message.dispenser)
+    if registered is None:
         raise unknown_dispenser(message.dispenser)
     if message.to_on > context.received_on:
         raise Refuse("in_the_future", "The last day must be today or earlier.", field="to_on")
-    if message.is_from_form and (
-        filled_on := await dispensations.last_filled_on(context.tx, known.dispenser, message.from_on, message.to_on)
-    ):
-        day = f"{filled_on:%B} {filled_on.day}, {filled_on.year}"
-        text = f"You reported a fill on {day}. Choose days without a fill, or withdraw it first."
-        raise Refuse("zero_report_refused", text, field="from_on" if filled_on == message.from_on else "to_on")
+    if message.is_from_form:
+        filled_on = await dispensations.last_filled_on(context.tx, registered.dispenser, message.from_on, message.to_on)
+        if filled_on:
+            day = f"{filled_on:%B} {filled_on.day}, {filled_on.year}"
+            text = f"You reported a fill on {day}. Choose days without a fill, or withdraw it first."
+            raise Refuse("zero_report_refused", text, field="from_on" if filled_on == message.from_on else "to_on")
     return await store_submission(
-        context, _as_submission(context, known), file_name="", body_bytes=len(context.envelope.body), contact=contact
+        context,
+        _build_zero_submission(context, registered),
+        file_name="",
+        body_bytes=len(context.envelope.body),
+        contact=contact,
     )
 
 
-async def _pharmacies_of(context: AnyContext, contact: str) -> Mapping[str, Dispenser]:
+async def _load_own_pharmacies(context: AnyContext, contact: str) -> Mapping[str, Dispenser]:
     """Return the contact's pharmacies by each of their numbers."""
-    own = await dispensers.of_contact(context.tx, contact)
-    if not own:
+    pharmacies = await dispensers.of_contact(context.tx, contact)
+    if not pharmacies:
         raise Refuse("not_your_pharmacy", "No registered pharmacy has this address as its contact.", field="contact")
-    return {number: one for one in own for number in one.numbers}
+    return {number: pharmacy for pharmacy in pharmacies for number in pharmacy.numbers}
 
 
-def _check_own(numbers: Collection[str], own: Mapping[str, Dispenser], field: str) -> None:
+def _refuse_other_pharmacies(numbers: Collection[str], own: Mapping[str, Dispenser], field: str) -> None:
     """Refuse other numbers. The text is the same whether or not another pharmacy has the number."""
     if others := sorted(number for number in numbers if number not in own):
         text = f"You are not the contact of the pharmacy with the number {shown(others[0])}. Nothing is stored."
         raise Refuse("not_your_pharmacy", text, field=field)
 
 
-async def _voided(context: AnyContext, read: ReadSubmission, contact: str) -> set[str]:
+async def _find_voided_pharmacies(context: AnyContext, read: ReadSubmission, contact: str) -> set[str]:
     """Return the pharmacies of the transaction that a file withdraws as a whole. Their contact may have changed since."""
     if read.report.form != "void":
         return set()
     earlier = await submissions.find_processed(context.tx, context.envelope.sender, read.control_number, contact)
-    return set() if earlier is None else set(map(number_of, json.loads(earlier.report)["pharmacies"]))
+    if earlier is None:
+        return set()
+    return {number_of(pharmacy) for pharmacy in json.loads(earlier.report)["pharmacies"]}
 
 
-def _as_submission(context: HandlerContext[DispensationZeroReported], known: Dispenser) -> ReadSubmission:
+def _build_zero_submission(context: HandlerContext[DispensationZeroReported], registered: Dispenser) -> ReadSubmission:
     """Return a zero report as a file's reader would. The same days give the same number, so a repetition changes nothing."""
-    first, last = context.message.from_on, context.message.to_on
-    number = f"{known.dispenser}-{first:%Y%m%d}-{last:%Y%m%d}"
-    numbers = {"dea": known.dea, "ncpdp": known.ncpdp, "npi": known.npi}
+    first = context.message.from_on
+    last = context.message.to_on
+    control_number = f"{registered.dispenser}-{first:%Y%m%d}-{last:%Y%m%d}"
+    numbers = {"dea": registered.dea, "ncpdp": registered.ncpdp, "npi": registered.npi}
     counts = PharmacyCounts(**numbers, total=0, valid=0, with_warnings=0, with_errors=0)
     pharmacy = Pharmacy(
-        index=0, line=0, **numbers, dispenser=known.numbers[0], name=known.name, fields=(), faults=(), is_valid=True
+        index=0,
+        line=0,
+        **numbers,
+        dispenser=registered.numbers[0],
+        name=registered.name,
+        fields=(),
+        faults=(),
+        is_valid=True,
     )
     return ReadSubmission(
         report=FileReport(None, None, "zero_report", (counts,), faults=(), faults_total=0, zero_reports=1),
-        control_number=number,
+        control_number=control_number,
         created_at=as_text(context.received_at),
-        content_digest=number,
+        content_digest=control_number,
         rules=check_rules(context.policy, context.received_on),
         pharmacies=(pharmacy,),
         zero_reports=(ZeroReport(0, first.isoformat(), last.isoformat(), line=0, is_valid=True),),

@@ -1,4 +1,8 @@
-"""Compute when a dispensing must be reported, and since when a dispenser is overdue (rules 40 to 42)."""
+"""Compute when a dispensing must be reported, and since when a dispenser is overdue (rules 40 to 42).
+
+A day is covered once the dispenser has reported its records, or a zero report that says it dispensed nothing.
+``covered_to`` is the last day through which everything is covered. A period is a pair of a first and a last day.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +67,7 @@ def cover_due_on(kind: DispenserKind, covered_to: date, policy: Policy) -> date:
 
 
 def overdue_cover(kind: DispenserKind, today: date, policy: Policy) -> date:
-    """Return a day: who has reported only up to it, or less, is overdue today."""
+    """Return the latest ``covered_to`` with which a dispenser of this kind is overdue today."""
     covered_to = today - timedelta(days=1)
     while cover_due_on(kind, covered_to, policy) >= today:
         covered_to -= timedelta(days=1)
@@ -73,15 +77,16 @@ def overdue_cover(kind: DispenserKind, today: date, policy: Policy) -> date:
 def business_days_overdue(due: date, today: date, policy: Policy, exempt: Sequence[Period] = ()) -> int:
     """Count the business days after the deadline, today included; days of an exemption do not count (rule 43)."""
     days = (due + timedelta(days=number) for number in range(1, (today - due).days + 1))
-    counted = (day for day in days if is_business_day(day, policy))
-    return sum(not any(begins <= day <= ends for begins, ends in exempt) for day in counted)
+    business_days = (day for day in days if is_business_day(day, policy))
+    return sum(not any(begins <= day <= ends for begins, ends in exempt) for day in business_days)
 
 
 def report_of(known: Dispenser, *, made_on: date, last_on: str, today: date) -> Report:
     """Return up to which day a dispenser has reported with one submission."""
     if known.kind == "veterinarian":
         return Report(known.dispenser, made_on.isoformat(), today.isoformat())
-    return Report(known.dispenser, max((made_on - timedelta(days=1)).isoformat(), last_on), today.isoformat())
+    day_before = (made_on - timedelta(days=1)).isoformat()
+    return Report(known.dispenser, max(day_before, last_on), today.isoformat())
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,8 +121,8 @@ async def overdue(
     for kind in get_args(DispenserKind):
         cover = overdue_cover(kind, today, policy)
         async for page in dispensers.overdue(tx, kind, covered_to=cover):
-            found = (overdue_of(one, today, policy, processed_before=processed_before) for one in page)
-            yield [one for one in found if one is not None]
+            results = (overdue_of(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
+            yield [result for result in results if result is not None]
 
 
 async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> date:
@@ -132,7 +137,7 @@ def next_report(dispenser: OverdueDispenser, today: date, policy: Policy) -> tup
     During an exemption there are no reminders (rule 43). They continue after it if earlier days are missing. A closed dispenser
     must report up to its last day.
     """
-    exempt = [period for period in dispenser.exemptions if period[0] <= today]
+    exempt = [(begins, ends) for begins, ends in dispenser.exemptions if begins <= today]
     if today < policy.first_day or any(ends >= today for _, ends in exempt):
         return None
     periods = [*dispenser.zero_periods, *exempt]
@@ -150,17 +155,27 @@ def overdue_of(
     A deadline on or after ``processed_before`` does not count as missed, because the submission may be waiting here.
     """
     owed = next_report(one, today, policy)
-    if owed is None or owed[1] >= (processed_before or today):
+    if owed is None:
         return None
-    missing_from, due = owed
-    days = business_days_overdue(due, today, policy, one.exemptions)
+    missing_from, deadline = owed
+    if deadline >= (processed_before or today):
+        return None
     return Overdue(
-        one.dispenser, one.name, one.dea, one.npi, one.ncpdp, one.contact_email, one.contact_phone, missing_from, due, days
-    )  # fmt: skip
+        dispenser=one.dispenser,
+        name=one.name,
+        dea=one.dea,
+        npi=one.npi,
+        ncpdp=one.ncpdp,
+        contact_email=one.contact_email,
+        contact_phone=one.contact_phone,
+        missing_from=missing_from,
+        due_on=deadline,
+        business_days=business_days_overdue(deadline, today, policy, one.exemptions),
+    )
 
 
 async def listed_to_administrators(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
     """Yield the dispensers that are still overdue after the last e-mail, for the administrators' daily e-mail (rule 42)."""
-    last = max(policy.overdue_notice_days)
+    last_reminder_day = max(policy.overdue_notice_days)
     async for page in overdue(tx, today, policy):
-        yield [one for one in page if one.business_days > last]
+        yield [dispenser for dispenser in page if dispenser.business_days > last_reminder_day]

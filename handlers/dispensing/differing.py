@@ -1,4 +1,8 @@
-"""Find new records that are dropped as duplicates although they say something else (check R34, rule 48)."""
+"""Find new records that are dropped as duplicates although their content differs (check R34, rule 48).
+
+A new record is a duplicate if an active record has the same key: dispenser, prescription number, fill date, fill number,
+quantity and partial fill. The finding names the first ASAP field that differs. ``said_at`` is when a record was created.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +23,18 @@ async def differing(tx: Transaction, contents: Sequence[Content]) -> Mapping[Con
 
     A record that was revised or reported anew since is rightly different.
     """
-    found = {}
+    findings = {}
     for start in range(0, len(contents), _SLICE_ROWS):
-        part = contents[start : start + _SLICE_ROWS]
-        fills = await repeats.unrevised(tx, {content[:6] for content in part})
-        for content in part:
-            stored = fills.get(content[:6])
-            if stored and stored.said_at <= content.said_at and (field := _differing_field(content, stored)):
-                found[content] = Finding("R34", field)
-    return found
+        batch = contents[start : start + _SLICE_ROWS]
+        keys = [content.identity for content in batch]
+        stored_by_key = await repeats.unrevised(tx, set(keys))
+        for key, content in zip(keys, batch, strict=True):
+            stored = stored_by_key.get(key)
+            if stored is None or stored.said_at > content.said_at:
+                continue
+            if field := _differing_field(content, stored):
+                findings[content] = Finding("R34", field)
+    return findings
 
 
 def _differing_field(new: Content, stored: StoredFill) -> str:

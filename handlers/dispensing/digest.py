@@ -1,4 +1,9 @@
-"""List dispensers that stay overdue, and records with errors that nobody corrected (rules 42, 47)."""
+"""List overdue dispensers and uncorrected errors in the administrators' digest (rules 42, 47).
+
+The digest is a daily email made of numbered sections, and an ``Entry`` is one row of a section. If
+``context.includes_today`` is set, the rows are for the portal's list ``today`` instead, and carry the key of a link.
+In a row's text, ``{by}`` is a placeholder for the sender.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +31,11 @@ _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
 async def _records_kept_out(context: DigestContext) -> Rows:
     """Return who waits for the register. Such a pharmacy has no contact, so nobody else may know (check R21)."""
     first = context.today - timedelta(days=context.policy.error_reminder_days + 1 + _LISTED_DAYS)
-    found = await submissions.kept_out(context.tx, reported_from=first)
-    names = await _names(context, {pharmacy.dispenser for pharmacy in found})
-    return first_rows([_kept_out(context, pharmacy, names.get(pharmacy.dispenser)) for pharmacy in found])
+    pharmacies = await submissions.kept_out(context.tx, reported_from=first)
+    names = await _load_pharmacy_names(context, {pharmacy.dispenser for pharmacy in pharmacies})
+    return first_rows(
+        [_describe_unregistered(context, pharmacy, names.get(pharmacy.dispenser)) for pharmacy in pharmacies]
+    )
 
 
 @digest_section(
@@ -40,7 +47,7 @@ async def _records_kept_out(context: DigestContext) -> Rows:
 async def dispensers_overdue(context: DigestContext) -> Rows:
     """Return who has reported nothing since the last e-mail about it (rule 42)."""
     return await rows_of(
-        listed_to_administrators(context.tx, context.today, context.policy), partial(_overdue, context)
+        listed_to_administrators(context.tx, context.today, context.policy), partial(_describe_overdue, context)
     )
 
 
@@ -62,8 +69,8 @@ async def errors_uncorrected(context: DigestContext) -> Rows:
 async def _list_open_errors(context: DigestContext, first_day: date, last_day: date) -> AsyncIterator[Sequence[Entry]]:
     unreported = await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=last_day)
     unreported = merge_failed_files(unreported)
-    names = await _names(context, {error.dispenser for error in unreported})
-    yield [await _write_unreported(context, error, names.get(error.dispenser)) for error in unreported]
+    names = await _load_pharmacy_names(context, {error.dispenser for error in unreported})
+    yield [await _describe_unreported(context, error, names.get(error.dispenser)) for error in unreported]
 
     first_day = max(first_day, last_day - timedelta(days=_LISTED_DAYS))
     pages = submissions.uncorrected(context.tx, reported_from=first_day, reported_to=last_day)
@@ -75,11 +82,17 @@ async def _uncorrected_entries(
     context: DigestContext, pages: AsyncIterator[Sequence[UncorrectedSubmission]]
 ) -> AsyncIterator[Sequence[Entry]]:
     async for page in pages:
-        names = await _names(context, {file.dispenser for file in page})
+        names = await _load_pharmacy_names(context, {file.dispenser for file in page})
         entries = []
         for file in page:
-            alone = None if file.dispenser else await submissions.only_pharmacy(context.tx, file.seq)
-            entries.append(_uncorrected(context, file, alone[1] if alone else names.get(file.dispenser)))
+            name = names.get(file.dispenser)
+            if (
+                not file.dispenser
+            ):  # The records have no valid pharmacy number, but the file may name only one pharmacy.
+                only_pharmacy = await submissions.only_pharmacy(context.tx, file.seq)
+                if only_pharmacy:
+                    _number, name = only_pharmacy
+            entries.append(_describe_uncorrected(context, file, name))
         yield entries
 
 
@@ -90,7 +103,7 @@ async def reports_to_nobody(context: DigestContext) -> Rows:
     """Return the senders that have no address, and whose dispensers have none either (rule 47)."""
     since, until = context.since_last
     senders = await submissions.told_nobody(context.tx, since=since, until=until)
-    return first_rows([_told_nobody(context, sender, files) for sender, files in senders])
+    return first_rows([_describe_unreachable_sender(context, sender, files) for sender, files in senders])
 
 
 @digest_section(
@@ -102,22 +115,22 @@ async def reports_to_nobody(context: DigestContext) -> Rows:
 async def drugs_unknown(context: DigestContext) -> Rows:
     """Return how many new fills have an unknown drug. No NDC is named: a rare drug could point to a patient (rule 44)."""
     last = context.today - timedelta(days=1)
-    found = await unknown_drugs(context.tx, received_from=context.last_on or last, received_to=last)
-    if not found.fills:
+    unknown = await unknown_drugs(context.tx, received_from=context.last_on or last, received_to=last)
+    if not unknown.fills:
         return Rows()
-    text = f"{counted(found.fills, 'fill')} with {counted(len(found.products), 'unknown code')}"
-    return first_rows([Entry(text)], found.fills)
+    text = f"{counted(unknown.fills, 'fill')} with {counted(len(unknown.products), 'unknown code')}"
+    return first_rows([Entry(text)], unknown.fills)
 
 
-async def _names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
-    known = await dispensers.by_number(context.tx, numbers) or {}
-    return {number: dispenser.name for number, dispenser in known.items()}
+async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
+    register = await dispensers.by_number(context.tx, numbers) or {}
+    return {number: dispenser.name for number, dispenser in register.items()}
 
 
 # The list ``today`` has a link for each row. The e-mail has none here, so its rows say more.
 
 
-def _kept_out(context: DigestContext, pharmacy: KeptOut, name: str | None) -> Entry:
+def _describe_unregistered(context: DigestContext, pharmacy: KeptOut, name: str | None) -> Entry:
     state = "registered now" if pharmacy.is_registered else "not registered"
     records = f"{counted(pharmacy.records, 'record')} refused since {day_text(pharmacy.reported_on)}"
     if context.includes_today:
@@ -126,24 +139,26 @@ def _kept_out(context: DigestContext, pharmacy: KeptOut, name: str | None) -> En
     return Entry(f"{pharmacy.dispenser} ({state}), sent by {{by}}: {records}", by=pharmacy.sender)
 
 
-def _overdue(context: DigestContext, one: Overdue) -> Entry:
-    contact = ", ".join(filter(None, (one.contact_phone, one.contact_email)))
-    due = f"report due on {day_text(one.due_on)}"
+def _describe_overdue(context: DigestContext, overdue: Overdue) -> Entry:
+    contact = ", ".join(filter(None, (overdue.contact_phone, overdue.contact_email)))
+    due = f"report due on {day_text(overdue.due_on)}"
     if context.includes_today:
-        return Entry("; ".join(filter(None, (due, contact))), one.number, name=one.name)
-    return Entry(f"{one.name} ({one.dispenser}), {contact}: {due}")
+        return Entry("; ".join(filter(None, (due, contact))), overdue.number, name=overdue.name)
+    return Entry(f"{overdue.name} ({overdue.dispenser}), {contact}: {due}")
 
 
-def _uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> Entry:
-    called, since = file.file_name or file.transaction_control, day_text(file.reported_on)
+def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> Entry:
+    file_label = file.file_name or file.transaction_control
+    since = day_text(file.reported_on)
     if context.includes_today:
         unnamed = f"Pharmacy with the number {file.dispenser}" if file.dispenser else f"A file from {file.sender}"
         return Entry(f"{counted(file.errors, 'record')} to correct since {since}", str(file.seq), name=name or unnamed)
-    text = f"{file.dispenser or 'several pharmacies'}, sent by {{by}}, file {called}: {file.errors} to correct since {since}"
+    pharmacy = file.dispenser or "several pharmacies"
+    text = f"{pharmacy}, sent by {{by}}, file {file_label}: {file.errors} to correct since {since}"
     return Entry(text, by=file.sender)
 
 
-async def _write_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> Entry:
+async def _describe_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> Entry:
     if error.problem == "missing_days":
         gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
         problem = f"nothing reported for {describe_periods(gap.period for gap in gaps)}"
@@ -155,6 +170,6 @@ async def _write_unreported(context: DigestContext, error: UncorrectedSubmission
     return Entry(f"{pharmacy}, sent by {{by}}: {problem}", by=error.sender)
 
 
-def _told_nobody(context: DigestContext, sender: str, files: int) -> Entry:
+def _describe_unreachable_sender(context: DigestContext, sender: str, files: int) -> Entry:
     text = counted(files, "file")
     return Entry(text, sender, name=sender) if context.includes_today else Entry(f"{sender}: {text}")

@@ -1,4 +1,9 @@
-"""Keep the register of dispensers, with their exemptions (rules 40 to 43, 61)."""
+"""Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61).
+
+A dispenser has up to three numbers (DEA, NPI, NCPDP). Its field ``dispenser`` is its permanent key, which is one of the
+numbers that it was first registered with. Its submitters are the broker users that may report for it. ``Done.brings``
+names what a message has provided, so that deferred messages that wait for it are retried.
+"""
 
 from __future__ import annotations
 
@@ -30,19 +35,20 @@ UNKNOWN = Defer("dispenser_unknown", "No dispenser of this number is registered.
 async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     """Store the dispenser and its numbers. From now on it must report through its submitters (rules 40, 41, 61)."""
     message = context.message
-    holders = await _holders(context)
+    holders = await _find_number_holders(context)
     if message.is_new and holders:
-        raise _taken(next(iter(holders)))
+        raise _refuse_taken_number(next(iter(holders)))
     if len({holder.dispenser for holder in holders.values()}) > 1:
         raise Refuse("number_taken", "Its numbers belong to more than one registered dispenser.", field="dea")
-    known = next(iter(holders.values()), None)
-    key = await _new_key(context) if known is None else known.dispenser
-    submitters = tuple(dict.fromkeys((*message.submitters, *await publishers.added_for(context.tx, key))))
-    dispenser = replace(_particulars(message, key, known), submitters=submitters)
+    existing = next(iter(holders.values()), None)
+    key = await _choose_key(context) if existing is None else existing.dispenser
+    added_submitters = await publishers.added_for(context.tx, key)
+    submitters = tuple(dict.fromkeys((*message.submitters, *added_submitters)))
+    dispenser = replace(_build_dispenser(message, key, existing), submitters=submitters)
     await refuse_own_contact(context, dispenser)
     async with track_contacts(context, [key], administrator=message.administrator):
         await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
-        brings = await _finish(context, dispenser, known)
+        brings = await _announce_registration(context, dispenser, existing)
     result: dict[str, JsonValue] = {"dispenser": key}
     if not submitters:
         result["warning"] = (
@@ -54,53 +60,55 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
 @handles(DispenserChanged)
 async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
     """Store new particulars of a dispenser. Who may report for it stays as it is."""
-    known = await dispensers.get(context.tx, context.message.dispenser)
-    if known is None:
+    existing = await dispensers.get(context.tx, context.message.dispenser)
+    if existing is None:
         raise UNKNOWN
-    for field, holder in (await _holders(context)).items():
-        if holder.dispenser != known.dispenser:
-            raise _taken(field)
-    dispenser = _particulars(context.message, known.dispenser, known)
+    for field, holder in (await _find_number_holders(context)).items():
+        if holder.dispenser != existing.dispenser:
+            raise _refuse_taken_number(field)
+    dispenser = _build_dispenser(context.message, existing.dispenser, existing)
     await refuse_own_contact(context, dispenser)
-    async with track_contacts(context, [known.dispenser], administrator=context.message.administrator):
+    async with track_contacts(context, [existing.dispenser], administrator=context.message.administrator):
         if context.message.reopens:
             await dispensers.register(context.tx, dispenser, on=context.today, seq=context.seq)
-            await dispensers.cancel_closing(context.tx, known.dispenser)
+            await dispensers.cancel_closing(context.tx, existing.dispenser)
         else:
             await dispensers.change(context.tx, dispenser, seq=context.seq)
-        brings = await _finish(context, dispenser, known)
+        brings = await _announce_registration(context, dispenser, existing)
     return Done(brings=brings)
 
 
-def _numbers(message: DispenserRegistered | DispenserChanged) -> Mapping[str, str]:
+def _list_numbers(message: DispenserRegistered | DispenserChanged) -> Mapping[str, str]:
     return {field: number for field in ("dea", "npi", "ncpdp") if (number := getattr(message, field))}
 
 
-async def _holders(context: AnyContext) -> Mapping[str, Dispenser]:
+async def _find_number_holders(context: AnyContext) -> Mapping[str, Dispenser]:
     """Return the registered dispensers that have the numbers of the message, by its fields."""
-    numbers = _numbers(context.message)
-    known = await dispensers.by_number(context.tx, numbers.values()) or {}
-    return {field: known[number] for field, number in numbers.items() if number in known}
+    numbers = _list_numbers(context.message)
+    register = await dispensers.by_number(context.tx, numbers.values()) or {}
+    return {field: register[number] for field, number in numbers.items() if number in register}
 
 
-def _taken(field: str) -> Refuse:
+def _refuse_taken_number(field: str) -> Refuse:
     return Refuse("number_taken", "This number belongs to another registered dispenser.", field=field)
 
 
-async def _new_key(context: HandlerContext[DispenserRegistered]) -> str:
+async def _choose_key(context: HandlerContext[DispenserRegistered]) -> str:
     """Return the key for a dispenser of unknown numbers. One that ``is_new`` must not replace their former holder."""
-    numbers = _numbers(context.message)
+    numbers = _list_numbers(context.message)
     for number in numbers.values():
         if not (context.message.is_new and await dispensers.is_key(context.tx, number)):
             return number
-    raise _taken(next(iter(numbers)))
+    raise _refuse_taken_number(next(iter(numbers)))
 
 
-def _particulars(message: DispenserRegistered | DispenserChanged, key: str, known: Dispenser | None) -> Dispenser:
+def _build_dispenser(
+    message: DispenserRegistered | DispenserChanged, key: str, existing: Dispenser | None
+) -> Dispenser:
     """Return the dispenser as the message describes it, with its present submitters."""
     further = message.further_contacts
     if further is None:
-        further = known.further_contacts if known else ()
+        further = existing.further_contacts if existing else ()
     return Dispenser(
         dispenser=key,
         name=message.name,
@@ -112,52 +120,54 @@ def _particulars(message: DispenserRegistered | DispenserChanged, key: str, know
         contact_email=message.contact_email,
         further_contacts=further,
         contact_phone=message.contact_phone or "",
-        submitters=known.submitters if known else (),
+        submitters=existing.submitters if existing else (),
     )
 
 
-async def _finish(context: AnyContext, dispenser: Dispenser, before: Dispenser | None) -> tuple[str, ...]:
-    """Store the further contacts and tell the new ones. Return what waiting messages need."""
+async def _announce_registration(
+    context: AnyContext, dispenser: Dispenser, before: Dispenser | None
+) -> tuple[str, ...]:
+    """Store the additional contacts and welcome the new ones. Return the keys that deferred messages wait for."""
     message = context.message
     if message.further_contacts is not None:
         await dispensers.set_further_contacts(context.tx, dispenser)
     # Systems that copy a whole register here send neither field, and must not cause an e-mail to every pharmacy.
     if message.administrator or message.further_contacts is not None:
-        await _welcome(context, dispenser, before)
+        await _welcome_new_contacts(context, dispenser, before)
     context.publish("dispenser.registered", {"dispenser": dispenser.dispenser, "kind": dispenser.kind})
     return tuple(f"dispenser:{number}" for number in sorted({dispenser.dispenser, *dispenser.numbers}))
 
 
-async def _welcome(context: AnyContext, dispenser: Dispenser, before: Dispenser | None) -> None:
-    """Tell each new contact how to report, and ask for the records that the register kept out (check R21)."""
-    told = {normalise_address(address) for address in (before.contacts if before else ())}
-    addresses = [address for address in dispenser.contacts if normalise_address(address) not in told]
+async def _welcome_new_contacts(context: AnyContext, dispenser: Dispenser, before: Dispenser | None) -> None:
+    """Tell each new contact how to report, and ask for the records that were rejected before the registration (check R21)."""
+    previous_addresses = {normalise_address(address) for address in (before.contacts if before else ())}
+    addresses = [address for address in dispenser.contacts if normalise_address(address) not in previous_addresses]
     if not addresses:
         return
-    refused = [
+    rejected_counts = [
         await submissions.ask_for_kept_out(context.tx, number, sender)
         for number in dispenser.numbers
         for sender in dispenser.submitters
     ]
-    facts: dict[str, JsonValue] = {
+    variables: dict[str, JsonValue] = {
         "pharmacy": dispenser.name,
         "report_days": context.policy.veterinarian_report_days if dispenser.kind == "veterinarian" else None,
-        "refused_records": sum(refused),
+        "refused_records": sum(rejected_counts),
     }
     for address in addresses:
-        context.notify("submission.new_contact", address, facts)
+        context.notify("submission.new_contact", address, variables)
 
 
 @handles(DispenserExemptionDeclared)
 async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]) -> Done:
     """Store an exemption. The dispenser need not report in that time, but may (rules 42, 43)."""
     message = context.message
-    known = await dispensers.get(context.tx, message.dispenser)
-    if known is None:
+    existing = await dispensers.get(context.tx, message.dispenser)
+    if existing is None:
         raise UNKNOWN
     await dispensers.exempt(
         context.tx,
-        known.dispenser,
+        existing.dispenser,
         reason=message.exemption,
         from_on=message.from_on,
         to_on=message.to_on,
@@ -165,40 +175,41 @@ async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]
     )
     if message.exemption == "temporarily_closed" and message.to_on is not None:
         # Only a closing means that nothing was dispensed. After any other exemption, the fills are still unknown.
-        await excuse_days(context, known, (message.from_on, message.to_on))
-    context.publish("dispenser.exemption_declared", {"dispenser": known.dispenser, "exemption": message.exemption})
+        await excuse_days(context, existing, (message.from_on, message.to_on))
+    context.publish("dispenser.exemption_declared", {"dispenser": existing.dispenser, "exemption": message.exemption})
     return DONE
 
 
 @handles(DispenserExemptionEnded)
 async def exemption_ended(context: HandlerContext[DispenserExemptionEnded]) -> Done:
     """End an exemption. The dispenser must report what it dispenses after that day."""
-    known = await dispensers.get(context.tx, context.message.dispenser)
-    if known is None:
+    existing = await dispensers.get(context.tx, context.message.dispenser)
+    if existing is None:
         raise UNKNOWN
-    if not await dispensers.end_exemption(context.tx, known.dispenser, ended_on=context.message.ended_on):
+    if not await dispensers.end_exemption(context.tx, existing.dispenser, ended_on=context.message.ended_on):
         raise Refuse("no_exemption", "No exemption of this dispenser holds beyond that day.", field="ended_on")
-    context.publish("dispenser.exemption_ended", {"dispenser": known.dispenser})
+    context.publish("dispenser.exemption_ended", {"dispenser": existing.dispenser})
     return DONE
 
 
 @handles(DispenserClosed)
 async def closed(context: HandlerContext[DispenserClosed]) -> Done:
     """Close a dispenser. It must report up to that day (rule 42)."""
-    known = await dispensers.get(context.tx, context.message.dispenser)
-    if known is None:
+    existing = await dispensers.get(context.tx, context.message.dispenser)
+    if existing is None:
         raise UNKNOWN
-    closed_on, stops_reminders = context.message.closed_on, context.message.stops_reminders
+    closed_on = context.message.closed_on
+    stops_reminders = context.message.stops_reminders
     if stops_reminders and closed_on > context.today:
         raise Refuse("in_the_future", "Reminders can stop only when the dispenser has closed.", field="closed_on")
     if not await dispensers.close(
         context.tx,
-        known.dispenser,
+        existing.dispenser,
         closed_on=closed_on,
         today=context.today,
         corrects=context.message.administrator is not None,
         stops_reminders=stops_reminders,
     ):
         raise Refuse("closed_before", "The dispenser has closed before.", field="dispenser")
-    context.publish("dispenser.closed", {"dispenser": known.dispenser, "closed_on": closed_on.isoformat()})
+    context.publish("dispenser.closed", {"dispenser": existing.dispenser, "closed_on": closed_on.isoformat()})
     return DONE

@@ -1,4 +1,8 @@
-"""Write a stored fill as a row of ``messages.fill_columns``, so that an import of the row gives the same history."""
+"""Export a stored fill as a row of ``messages.fill_columns``, so that importing the row gives the same history.
+
+A fill's ``original`` is the record as it was sent, and its ``marks`` are flags such as late or exempt. A registrant holds
+the pharmacy's current name and contact details.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from messages.values.identifiers import NPI_LENGTH, is_digits
 from store.contract import Row
 from store.dispensing.registrants import Registrant
 
-_IDENTIFYING: Final = ("prescription_number", "filled_on", "fill_number", "quantity", "partial_fill")
+_KEY_COLUMNS: Final = ("prescription_number", "filled_on", "fill_number", "quantity", "partial_fill")
 _READER: Final = FillRows()
 
 
@@ -22,24 +26,25 @@ def cells_of(row: Row, registrant: Registrant | None) -> list[str]:
 
     The row has the six columns that identify a record, and ``state``, ``marks`` and ``original``.
     """
-    original = read_whole_original(row["original"])
-    cells = dict.fromkeys(COLUMNS, "") | {column: original(field) for column, field in FIELDS.items()}
+    read_field = read_whole_original(row["original"])
+    cells = dict.fromkeys(COLUMNS, "") | {column: read_field(field) for column, field in FIELDS.items()}
     cells |= {column: iso_date(cells[column]) or cells[column] for column in DATES}
-    cells |= {column: str(row[column]) for column in _IDENTIFYING}
-    cells |= _of_dispenser(row["dispenser"], registrant, cells)
+    cells |= {column: str(row[column]) for column in _KEY_COLUMNS}
+    cells |= _build_dispenser_cells(row["dispenser"], registrant, cells)
     cells["status"] = "new" if row["state"] == "active" else "void"
-    cells[EXEMPTION] = next((mark.removeprefix(EXEMPT) for mark in row["marks"].split() if mark.startswith(EXEMPT)), "")
-    ingredients = [
-        {name: value for name, field in INGREDIENT_FIELDS.items() if (value := one(field))}
-        for one in read_ingredients(row["original"])
-    ]
+    exemptions = [mark.removeprefix(EXEMPT) for mark in row["marks"].split() if mark.startswith(EXEMPT)]
+    cells[EXEMPTION] = exemptions[0] if exemptions else ""
+    ingredients = []
+    for read_ingredient_field in read_ingredients(row["original"]):
+        values = {name: read_ingredient_field(field) for name, field in INGREDIENT_FIELDS.items()}
+        ingredients.append({name: value for name, value in values.items() if value})
     cells[INGREDIENTS] = json.dumps(ingredients) if ingredients else ""
     if _READER.needs_as_is(list(cells.values())):
         cells[AS_IS] = "true"
     return list(cells.values())
 
 
-def _of_dispenser(number: str, registrant: Registrant | None, sent: dict[str, str]) -> dict[str, str]:
+def _build_dispenser_cells(number: str, registrant: Registrant | None, sent: dict[str, str]) -> dict[str, str]:
     """Return the pharmacy as reports show it. A record in JSON has one of its own, which may be out of date."""
     cells = {column: "" for column in sent if column.startswith("dispenser.")}
     if registrant is not None:
@@ -51,6 +56,11 @@ def _of_dispenser(number: str, registrant: Registrant | None, sent: dict[str, st
             "dispenser.details.address": registrant.address,
         }
     if number not in (cells["dispenser.dea"], cells["dispenser.npi"]):
-        kind = "dea" if not is_digits(number) else "npi" if len(number) == NPI_LENGTH else "ncpdp"
-        cells[f"dispenser.{kind}"] = number
+        cells[f"dispenser.{_classify_number(number)}"] = number
     return cells
+
+
+def _classify_number(number: str) -> str:
+    if not is_digits(number):
+        return "dea"
+    return "npi" if len(number) == NPI_LENGTH else "ncpdp"

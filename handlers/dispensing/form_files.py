@@ -1,6 +1,7 @@
-"""Let a file that a portal wrote from a form take effect whole or not at all (rule 49).
+"""Make a file that a portal generated from a form take effect completely or not at all (rule 49).
 
-A correction may be a void and a new record. Either one alone would lose the fill or double it.
+A correction may consist of a void and a new record. Either one alone would lose the fill or double it.
+A finding names a failed check, and the ledger collects findings as the errors and warnings of the status report.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from store.contract import Transaction
 from store.dispensing import dispensations, submissions
 
 _FINDING_BY_STATUS: Final = {"new": Finding("R30", "DSP02"), "revise": UNKNOWN_REVISED, "void": UNKNOWN_VOIDED}
-_PERSON_WAITS: Final = timedelta(seconds=10)
+_PORTAL_WAIT: Final = timedelta(seconds=10)
 """A portal waits a little longer for the answer. After that, only an e-mail reaches the person."""
 
 
@@ -32,16 +33,25 @@ async def refuse_unless_whole(context: AnyContext, read: ReadSubmission, *, file
     ledger = Ledger(read.rules, read.report.faults, read.report.faults_total)
     if not await _may_close_errors(context, read):
         await _note_conflicts(context.tx, read, ledger)
-    failed = replace(read, report=replace(read.report, form="failed", faults=ledger.listed, faults_total=ledger.total))
+
+    # Run the remaining checks without storing anything. The report is marked as failed because only a refusal uses it.
+    failed_report = replace(read.report, form="failed", faults=ledger.listed, faults_total=ledger.total)
+    failed = replace(read, report=failed_report)
     products = {product for run in read.runs for content in run.contents for product in content.products}
     register_checks, sources = await checks_and_sources(context, read.pharmacies, products)
-    trial = CheckedSubmission(failed, register_checks, sources)
-    if read.runs and not ledger.failed and not any(counts.with_errors for counts in trial.report.pharmacies):
+    dry_run = CheckedSubmission(failed, register_checks, sources)
+    has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
+    if read.runs and not ledger.failed and not has_rejected_records:
         return
-    is_late = context.now - (context.envelope.sent_at or context.received_at) > _PERSON_WAITS
-    if is_late:
-        await mail_reports(context, failed, trial, (), sources=sources, file_name=file_name, contact=contact)
-    raise Refuse("file_failed", trial.report.text, is_kept=is_late, result=result_of(trial.report, ()))
+
+    sent_at = context.envelope.sent_at or context.received_at
+    portal_stopped_waiting = context.now - sent_at > _PORTAL_WAIT
+    if portal_stopped_waiting:
+        await mail_reports(context, failed, dry_run, (), sources=sources, file_name=file_name, contact=contact)
+    # ``is_kept`` commits the handler's writes despite the refusal, so that the email is sent.
+    raise Refuse(
+        "file_failed", dry_run.report.text, is_kept=portal_stopped_waiting, result=result_of(dry_run.report, ())
+    )
 
 
 async def _may_close_errors(context: AnyContext, read: ReadSubmission) -> bool:
@@ -53,11 +63,14 @@ async def _may_close_errors(context: AnyContext, read: ReadSubmission) -> bool:
 
 async def _note_conflicts(tx: Transaction, read: ReadSubmission, ledger: Ledger) -> None:
     """Fail the file for each new record that is stored already, and for each revision or void of one that is not."""
-    versions = await dispensations.last_versions(tx, {content[:6] for run in read.runs for content in run.contents})
+    keys = {content.identity for run in read.runs for content in run.contents}
+    versions = await dispensations.last_versions(tx, keys)
     active = {identity for identity, version in versions.items() if version.is_active}
     for run in read.runs:
         for content, line in zip(run.contents, run.lines, strict=True):
-            if (content[:6] in active) == (run.status == "new"):
+            is_stored = content.identity in active
+            has_conflict = is_stored if run.status == "new" else not is_stored
+            if has_conflict:
                 ledger.note(
                     _FINDING_BY_STATUS[run.status],
                     line,

@@ -1,4 +1,9 @@
-"""Read and check a submission before its transaction begins (rules 45, 46)."""
+"""Parse and validate an ASAP file before its database transaction begins (rules 45, 46).
+
+ASAP is the format in which pharmacies report. Its segments include PAT (patient), DSP (dispensing) and PRE (prescriber),
+and ``pat[7]`` is the field PAT07. A fault is a validation error or warning. A run is a series of consecutive valid records
+with the same pharmacy and status. An open error stands for a rejected record until its correction arrives.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +13,7 @@ from dataclasses import dataclass, replace
 from datetime import date, datetime
 from functools import cache
 from itertools import groupby
+from operator import itemgetter
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -26,7 +32,7 @@ from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
 from store.dispensing.unprojected_patients import Packed
 
-_KNOWN_BY = {"PHA01", "PHA02", "PHA03"}  # the numbers of a dispenser
+_DISPENSER_NUMBER_FIELDS = {"PHA01", "PHA02", "PHA03"}  # A dispenser's NPI, NCPDP and DEA numbers.
 
 
 class Detail(NamedTuple):
@@ -35,16 +41,17 @@ class Detail(NamedTuple):
     dispensed_on: str
     """The day sold, else filled (rule 40)."""
     location: str
-    """PAT21."""
+    """The patient's location code (PAT21)."""
     treatment: str
-    """DSP24."""
+    """The treatment type (DSP24)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
     """Records of one pharmacy and one status that follow one another, and passed their own checks.
 
-    Columns instead of one object a record: a file has fifty thousand records, and few different details.
+    ``pharmacy`` is an index into the submission's pharmacies. The three sequences have one entry for each record. This
+    saves an object per record, which matters in a file with fifty thousand of them.
     """
 
     pharmacy: int
@@ -71,19 +78,21 @@ class ReadSubmission:
     zero_reports: tuple[ZeroReport, ...]
     runs: tuple[Run, ...]
     errors: tuple[OpenError, ...]
+    """The rejected records."""
     patients: Packed = ()
+    """The patients of its records, in the compact form in which the phonetic search index stores them."""
     made_at: datetime | None = None
-    """The time that it names, even if that is later than its receipt."""
+    """The creation time that the sender states, even if that is later than its receipt."""
     salvaged: SalvagedFile | None = None
     """What could be read from it, if it failed."""
 
 
-_SUBMITTER: Mapping[str, Setting] = MappingProxyType({"accept": "off", "warn": "warning", "refuse": "error"})
+_SUBMITTER_SEVERITIES: Mapping[str, Setting] = MappingProxyType({"accept": "off", "warn": "warning", "refuse": "error"})
 
 
 def check_rules(policy: Policy, today: date) -> CheckRules:
     """Return the programme's checks for a day. The setting for rule 61 is separate."""
-    submitter: dict[str, Setting] = {"R21.submitter": _SUBMITTER[policy.unregistered_submitter]}
+    submitter: dict[str, Setting] = {"R21.submitter": _SUBMITTER_SEVERITIES[policy.unregistered_submitter]}
     return CheckRules(
         today=today,
         severities=submitter | policy.check_severities,
@@ -98,12 +107,12 @@ def check_rules(policy: Policy, today: date) -> CheckRules:
 
 def file_rules(policy: Policy, now: datetime) -> CheckRules:
     """Return the checks for a file received at a moment. Check F12 compares its creation time with that moment."""
-    here = now.astimezone(policy.zone)
-    return replace(check_rules(policy, here.date()), now=here)
+    local_now = now.astimezone(policy.zone)
+    return replace(check_rules(policy, local_now.date()), now=local_now)
 
 
 def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool = False) -> ReadSubmission:
-    """Read a file with the programme's checks; records at fault are left out of the runs.
+    """Read a file with the programme's checks; records with errors are left out of the runs.
 
     With ``is_made_now``, the time in its header does not count.
     """
@@ -111,11 +120,12 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     reading = Reading(body, rules)
     made_at = reading.header.made_at(policy.zone, now) if reading.header and not is_made_now else None
     created_at = as_text(min(made_at or now, now))
-    good, errors = _Good(rules.today.isoformat(), created_at), []
+    collector = _RunCollector(rules.today.isoformat(), created_at)
+    errors = []
     for chunk in reading.chunks():
         for record in chunk:
             if record.is_valid:
-                good.add(record)
+                collector.add(record)
             else:
                 faults = (*record.faults, *reading.pharmacies[record.pharmacy].faults)
                 errors.append(open_error(record, faults))
@@ -129,23 +139,24 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
         rules=rules,
         pharmacies=tuple(reading.pharmacies),
         zero_reports=tuple(zero for zero in reading.zero_reports if zero.is_valid and report.form != "test"),
-        runs=tuple(good.runs),
+        runs=tuple(collector.runs),
         errors=tuple(errors),
-        patients=patients_in(good.runs),
+        patients=patients_in(collector.runs),
         made_at=made_at,
         salvaged=salvage_file(body, rules, is_test=is_test) if reading.failed else None,
     )
 
 
 def patients_in(runs: Iterable[Run]) -> Packed:
-    """Return the patients whom these records may bring."""
+    """Return the patients of the new and revised records, for the phonetic search index."""
     return patients_by_sound(run.contents for run in runs if run.status != "void")
 
 
 def runs_of(kept: Iterable[tuple[int, Status, Content, int, Detail]]) -> tuple[Run, ...]:
     """Group neighbouring records of one pharmacy and one status."""
+    pharmacy_and_status = itemgetter(0, 1)
     runs = []
-    for (pharmacy, status), group in groupby(kept, key=lambda one: one[:2]):
+    for (pharmacy, status), group in groupby(kept, key=pharmacy_and_status):
         _, _, contents, lines, details = zip(*group, strict=True)
         runs.append(Run(pharmacy, status, contents, lines, details))
     return tuple(runs)
@@ -153,19 +164,20 @@ def runs_of(kept: Iterable[tuple[int, Status, Content, int, Detail]]) -> tuple[R
 
 def runs_in(records: Iterable[Record], *, received_on: str, created_at: str) -> Sequence[Run]:
     """Return the records of a file in runs, whatever their faults."""
-    good = _Good(received_on, created_at)
+    collector = _RunCollector(received_on, created_at)
     for record in records:
-        good.add(record)
-    return good.runs
+        collector.add(record)
+    return collector.runs
 
 
-class _Good:
-    """Collect the good records of a file in runs."""
+class _RunCollector:
+    """Collect the valid records of a file in runs."""
 
     def __init__(self, received_on: str, created_at: str) -> None:
         self.runs: list[Run] = []
-        self._received_on, self._created_at = received_on, created_at
-        self._of: tuple[int, Status] | None = None
+        self._received_on = received_on
+        self._created_at = created_at
+        self._current_run_key: tuple[int, Status] | None = None
         self._contents: list[Content] = []
         self._lines = array("L")
         self._details: list[Detail] = []
@@ -173,19 +185,25 @@ class _Good:
         self._detail = cache(Detail)
 
     def add(self, record: Record) -> None:
-        """Keep a record."""
-        if (record.pharmacy, record.status) != self._of:
-            self._of = record.pharmacy, record.status
-            self._contents, self._lines, self._details = [], array("L"), []
-            self.runs.append(Run(*self._of, self._contents, self._lines, self._details))
-        self._contents.append(self._content(record))
+        """Add a record to the current run, or start a new run if its pharmacy or status differs."""
+        if (record.pharmacy, record.status) != self._current_run_key:
+            self._current_run_key = record.pharmacy, record.status
+            self._contents = []
+            self._lines = array("L")
+            self._details = []
+            self.runs.append(Run(*self._current_run_key, self._contents, self._lines, self._details))
+        self._contents.append(self._build_content(record))
         self._lines.append(record.line)
         treatment = record.dsp[24] if len(record.dsp) > 24 else ""
         self._details.append(self._detail(record.sold_on or record.filled_on, record.pat[21], treatment))
 
-    def _content(self, record: Record) -> Content:
+    def _build_content(self, record: Record) -> Content:
         """Return the content to store. Records share equal texts to save memory."""
-        pat, dsp, pre, shared = record.pat, record.dsp, record.pre, self._shared
+        pat = record.pat
+        dsp = record.dsp
+        pre = record.pre
+        shared = self._shared
+        # The values are in the order of the fields of ``Content``. Keywords would be slower, and this runs for every record.
         values = (
             record.dispenser,
             record.prescription_number,
@@ -193,25 +211,25 @@ class _Good:
             record.fill_number,
             record.quantity,
             record.partial_fill,
-            "active",
+            "active",  # state
             self._received_on,
             record.written_on,
             record.days_supply,
             record.product_id,
-            prescribing_number(pre[2], pre[3]) if pre[3] else pre[2],
-            pre[1],
-            pat[7],
-            shared[pat[8]],
+            prescribing_number(pre[2], pre[3]) if pre[3] else pre[2],  # prescriber_dea, with its suffix (PRE03)
+            pre[1],  # prescriber_npi
+            pat[7],  # patient_last_name
+            shared[pat[8]],  # patient_first_name
             record.born_on,
-            pat[19],
-            shared[pat[16]],
-            shared[species_of(pat[20], pat[23], pat[7:12])],
-            shared[dsp[16]],
-            record.text,
-            " ".join(fault.check for fault in record.faults) if record.faults else "",
-            1,
-            self._created_at,
-            "",
+            pat[19],  # patient_gender
+            shared[pat[16]],  # patient_zip
+            shared[species_of(pat[20], pat[23], pat[7:12])],  # species, from its code and the names
+            shared[dsp[16]],  # payment_type
+            record.text,  # original
+            " ".join(fault.check for fault in record.faults) if record.faults else "",  # warnings
+            1,  # revision
+            self._created_at,  # said_at
+            "",  # marks
             record.ingredients,
         )
         return Content._make(values)
@@ -220,16 +238,16 @@ class _Good:
 def open_error(record: Content | Record, faults: Sequence[Fault]) -> OpenError:
     """Return what a later record must match to correct this one. A field with an error matches any value."""
     errors = [fault for fault in faults if fault.severity == "error"]
-    fields = {fault.field for fault in errors}
+    invalid_fields = {fault.field for fault in errors}
 
-    def unless_wrong(field: str, value: object) -> str:
-        return "" if field in fields else str(value)
+    def blank_if_invalid(field: str, value: object) -> str:
+        return "" if field in invalid_fields else str(value)
 
     return OpenError(
-        dispenser="" if fields & _KNOWN_BY else record.dispenser,
+        dispenser="" if invalid_fields & _DISPENSER_NUMBER_FIELDS else record.dispenser,
         prescription_number=record.prescription_number[:NUMBER_MAX],
-        filled_on=unless_wrong("DSP05", record.filled_on),
-        fill_number=unless_wrong("DSP06", record.fill_number),
-        partial_fill=unless_wrong("DSP13", record.partial_fill),
+        filled_on=blank_if_invalid("DSP05", record.filled_on),
+        fill_number=blank_if_invalid("DSP06", record.fill_number),
+        partial_fill=blank_if_invalid("DSP13", record.partial_fill),
         checks=" ".join(sorted({fault.check for fault in errors})),
     )

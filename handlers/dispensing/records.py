@@ -1,4 +1,9 @@
-"""Store single records, and answer their senders (rules 45 to 50)."""
+"""Store dispensation records that are sent one per message, and reply to their senders (rules 45 to 50).
+
+A record's status is new, revise or void. A finding names a check that the record failed, such as R29. The program's
+settings turn it into a fault, which is either an error that rejects the record or a warning. The verdict in the reply
+says what happened to an accepted record. ``context.seq`` is the sequence number of a message.
+"""
 
 from __future__ import annotations
 
@@ -59,25 +64,31 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
     records = [plain_record(context.message) for context in contexts]
     batch = await _Batch.open(contexts[0], records)
     outcomes: dict[int, Outcome] = {}
-    good: list[CheckedRecord] = []
-    for context, plain in zip(contexts, records, strict=True):
-        checked = batch.checked(context, plain)
+    valid: list[CheckedRecord] = []
+    for context, normalized in zip(contexts, records, strict=True):
+        checked = batch.check_record(context, normalized)
         if isinstance(checked, CheckedRecord):
-            good.append(checked)
+            valid.append(checked)
         else:
             outcomes[context.seq] = checked
-    sent = [([record.content], record.context.seq) for record in good]
-    await other_numbers.take_over(contexts[0].tx, sent, now=contexts[0].now)
-    for status, group in groupby(good, key=lambda record: record.context.message.status):
+
+    # Imported copies of these records may be stored under another number of the same pharmacy.
+    contents_by_message = [([record.content], record.context.seq) for record in valid]
+    await other_numbers.take_over(contexts[0].tx, contents_by_message, now=contexts[0].now)
+
+    # Consecutive new records are inserted together. All others are stored one by one, in their order.
+    for status, group in groupby(valid, key=lambda record: record.context.message.status):
         run = list(group)
-        if status == "new" and await _all_new(run):
+        if status == "new" and await _insert_new_records(run):
             outcomes |= {record.context.seq: record.outcome("stored") for record in run}
             continue
         for record in run:
-            outcomes[record.context.seq] = await _one_record(record)
-    for record, finding in await _find_duplicates(good):
+            outcomes[record.context.seq] = await _store_record(record)
+
+    for record, finding in await _find_duplicates(valid):
         outcomes[record.context.seq] = record.add_warning(outcomes[record.context.seq], finding)
-    await batch.store_reports([record for record in good if isinstance(outcomes[record.context.seq], Done)])
+    accepted = [record for record in valid if isinstance(outcomes[record.context.seq], Done)]
+    await batch.update_dispensers(accepted)
     return [outcomes[context.seq] for context in contexts]
 
 
@@ -105,21 +116,22 @@ class CheckedRecord:
 
     def outcome(self, verdict: str, *, is_outdated: bool = False) -> Outcome:
         """Return the outcome. If a revised or voided record is unknown, check R29 decides."""
-        unknown: list[Finding] = []
-        if is_outdated:
-            unknown, verdict = [OUTDATED], "duplicate"
+        findings: list[Finding] = []
+        if is_outdated:  # A newer message has already changed the record (check R33).
+            findings = [OUTDATED]
+            verdict = "duplicate"
         elif verdict == "void_not_found":
-            unknown = [UNKNOWN_VOIDED]
+            findings = [UNKNOWN_VOIDED]
         elif verdict in ("stored", "kept_out") and self.context.message.status == "revise":
-            unknown = [unknown_revised(self.content)]
-        if not (unknown or self.warnings):
+            findings = [unknown_revised(self.content)]
+        if not (findings or self.warnings):
             return _without_warnings(verdict)
-        faults = _faults(self.rules, unknown, self.context.message)
+        faults = _build_faults(self.rules, findings, self.context.message)
         if faults and faults[0].severity == "error":
-            return _refused(faults)
+            return _build_refusal(faults)
         result: dict[str, JsonValue] = {"verdict": verdict}
         if warnings := [*self.warnings, *faults]:
-            result["warnings"] = [_warning(fault) for fault in warnings]
+            result["warnings"] = [_format_warning(fault) for fault in warnings]
         return Done(result)
 
     def add_warning(self, outcome: Outcome, finding: Finding) -> Outcome:
@@ -128,7 +140,7 @@ class CheckedRecord:
             return outcome
         result = dict(outcome.result or {})
         earlier = result.get("warnings")
-        added = [_warning(fault) for fault in _faults(self.rules, [finding], self.context.message)]
+        added = [_format_warning(fault) for fault in _build_faults(self.rules, [finding], self.context.message)]
         result["warnings"] = [*earlier, *added] if isinstance(earlier, list) else added
         return Done(result)
 
@@ -142,7 +154,9 @@ class _Batch:
     """Check the records of one transaction."""
 
     def __init__(self, rules: CheckRules, checks: RecordChecks, register_checks: RegisterChecks) -> None:
-        self._rules, self._checks, self._register_checks = rules, checks, register_checks
+        self._rules = rules
+        self._checks = checks
+        self._register_checks = register_checks
         self._as_text = cache(as_text)
 
     @classmethod
@@ -157,44 +171,54 @@ class _Batch:
         )
         return cls(rules, checks, register_checks)
 
-    def checked(self, context: RecordContext, record: DispensationRecordSubmitted) -> CheckedRecord | Outcome:
-        """Run all checks on the plain form of a message's record. Return it, or its refusal."""
+    def check_record(self, context: RecordContext, record: DispensationRecordSubmitted) -> CheckedRecord | Outcome:
+        """Run all checks on a message's normalized record. Return the checked record, or the outcome that rejects it.
+
+        This runs for every message, so it is one function that allocates little for a record without findings.
+        """
         dispenser = record.dispenser
         declared_type = "" if dispenser.details is None else dispenser.details.type or ""
-        source = self._register_checks.source(numbers_of(dispenser), declared_type, context.envelope.sender)
-        if source.is_unknown and context.policy.unknown_dispenser_holds:
-            return unknown_dispenser(*numbers_of(dispenser))
-        created_at = min(context.envelope.sent_at or context.received_at, context.received_at)  # never later (rule 49)
-        content = self._checks.content(record, _original(context), said_at=self._as_text(created_at))
-        findings, marks = self._checks.findings(record, content, is_as_sent=record is context.message), ""
-        if of_dispenser := dispenser_findings(dispenser):
-            findings = (*of_dispenser, *findings)
+        registration = self._register_checks.source(numbers_of(dispenser), declared_type, context.envelope.sender)
+        if registration.is_unknown and context.policy.unknown_dispenser_holds:
+            return unknown_dispenser(*numbers_of(dispenser))  # The message waits until the dispenser is registered.
+
+        # A record never counts as created after it was received (rule 49).
+        created_at = min(context.envelope.sent_at or context.received_at, context.received_at)
+        content = self._checks.content(record, _read_original_text(context), said_at=self._as_text(created_at))
+        findings = self._checks.findings(record, content, is_as_sent=record is context.message)
+        if pharmacy_findings := dispenser_findings(dispenser):
+            findings = (*pharmacy_findings, *findings)
+
+        marks = ""  # The flags that are stored with the record: late, exempt or not reportable.
         day = dispensed_on(record)
         if record.status != "void":
             detail = Detail(day, record.patient.location or "", record.treatment_type or "")
-            marks, found = self._register_checks.record(content, detail, source, is_new=record.status == "new")
-            findings = (*findings, *found) if found else findings
-        if source.finding is not None:
-            findings = (*findings, source.finding)
-        faults = _faults(self._rules, findings, record)
+            is_new = record.status == "new"
+            marks, register_findings = self._register_checks.record(content, detail, registration, is_new=is_new)
+            if register_findings:
+                findings = (*findings, *register_findings)
+        if registration.finding is not None:
+            findings = (*findings, registration.finding)
+
+        faults = _build_faults(self._rules, findings, record)
         if errors := [fault for fault in faults if fault.severity == "error"]:
-            return _refused(errors)
+            return _build_refusal(errors)
         if faults or marks:
             content = with_marks(content, marks, " ".join(fault.check for fault in faults))
         made_on = context.policy.local_date(created_at)
         return CheckedRecord(
-            context, content, faults, self._rules, dispenser=source.known, made_on=made_on, dispensed_on=day
+            context, content, faults, self._rules, dispenser=registration.known, made_on=made_on, dispensed_on=day
         )
 
-    async def store_reports(self, good: Sequence[CheckedRecord]) -> None:
-        """Update the deadlines and the open errors (rules 42, 47)."""
-        if not good:
+    async def update_dispensers(self, accepted: Sequence[CheckedRecord]) -> None:
+        """Update the deadlines, contact details and open errors of these records' dispensers (rules 42, 47)."""
+        if not accepted:
             return
-        first = good[0].context
-        await record_coverage(_list_reported_days(good))
-        latest = {record.content.dispenser: record for record in good}
-        await registrants.update(first.tx, [record.registrant for record in latest.values()])
-        await _close_corrected_errors(good)
+        tx = accepted[0].context.tx
+        await record_coverage(_list_reported_days(accepted))
+        latest_by_dispenser = {record.content.dispenser: record for record in accepted}
+        await registrants.update(tx, [record.registrant for record in latest_by_dispenser.values()])
+        await _close_corrected_errors(accepted)
 
 
 def _list_reported_days(records: Sequence[CheckedRecord]) -> list[DispenserSubmission]:
@@ -235,36 +259,39 @@ async def _close_corrected_errors(records: Sequence[CheckedRecord]) -> None:
         await close_replaced_files(context, list(arrivals.values()))
 
 
-def _faults(rules: CheckRules, findings: Sequence[Finding], record: DispensationRecordSubmitted) -> Sequence[Fault]:
-    """Return the faults of a record, with the names of JSON. Most records have none."""
+def _build_faults(
+    rules: CheckRules, findings: Sequence[Finding], record: DispensationRecordSubmitted
+) -> Sequence[Fault]:
+    """Turn a record's findings into errors and warnings that use the JSON field names. Most records have none."""
     if not findings:
         return ()
     dea, npi, ncpdp = numbers_of(record.dispenser)
-    ledger, pharmacy = Ledger(rules), pharmacy_label(dea, ncpdp, npi)
+    ledger = Ledger(rules)
+    pharmacy = pharmacy_label(dea, ncpdp, npi)
     subject: Subject = "void" if record.status == "void" else "record"
     noted = [ledger.note(finding, 0, pharmacy=pharmacy, of=subject) for finding in findings]
     return [with_json_names(fault) for fault in noted if fault is not None]
 
 
-def _refused(errors: Sequence[Fault]) -> Refuse:
+def _build_refusal(errors: Sequence[Fault]) -> Refuse:
     """Refuse a record for the first of its errors, and list them all."""
     first = errors[0]
-    faults = (FieldFault(one.field or "", one.check, f"{one.message} ({one.for_vendor})") for one in errors)
+    faults = (FieldFault(error.field or "", error.check, f"{error.message} ({error.for_vendor})") for error in errors)
     return Refuse(first.check, first.message, first.field, tuple(faults))
 
 
-def _warning(fault: Fault) -> JsonValue:
+def _format_warning(fault: Fault) -> JsonValue:
     return {"check": fault.check, "field": fault.field, "text": fault.message, "for_vendor": fault.for_vendor}
 
 
-def _original(context: RecordContext) -> str:
-    """Return the record as it was sent (rule 50); a packed one as it reads unpacked."""
+def _read_original_text(context: RecordContext) -> str:
+    """Return the record as it was sent (rule 50). A compressed message is returned as JSON text."""
     if context.envelope.content_encoding:
         return context.message.model_dump_json(exclude_none=True)
     return text_of(context.envelope.body).lstrip()
 
 
-async def _all_new(run: Sequence[CheckedRecord]) -> bool:
+async def _insert_new_records(run: Sequence[CheckedRecord]) -> bool:
     """Insert a run at once. Return False if some records were known, so that each must be stored by itself."""
     rows = [(*record.content, record.context.seq) for record in run]
     return await run[0].context.tx.insert_all("dispensations.insert", rows) == len(rows)
@@ -278,26 +305,32 @@ async def _find_duplicates(records: Sequence[CheckedRecord]) -> list[tuple[Check
     new = {record.context.seq: record for record in records if record.context.message.status == "new"}
     repeating = [new[seq] for seq in (await dispensations.repeating(tx, new)).values()]
     revisions = [record for record in records if record.context.message.status == "revise"]
-    findings = await find_revised_quantities(tx, {record.content[:6] for record in (*repeating, *revisions)})
-    duplicates = [(record, findings.get(record.content[:6], REPORTED_TWICE)) for record in repeating]
-    return duplicates + [
-        (record, findings[record.content[:6]]) for record in revisions if record.content[:6] in findings
-    ]
+    findings = await find_revised_quantities(tx, {record.content.identity for record in (*repeating, *revisions)})
+    duplicates = [(record, findings.get(record.content.identity, REPORTED_TWICE)) for record in repeating]
+    for record in revisions:
+        finding = findings.get(record.content.identity)
+        if finding is not None:
+            duplicates.append((record, finding))
+    return duplicates
 
 
-async def _one_record(record: CheckedRecord) -> Outcome:
-    counts, context, content = Counts(), record.context, record.content
+async def _store_record(record: CheckedRecord) -> Outcome:
+    """Store, revise or void one record, and return its outcome."""
+    context = record.context
+    content = record.content
+    counts = Counts()
     is_outdated = False
     if context.message.status != "new":
         await receipts.keep_header(context.tx, context.seq, context.envelope.sent_at, received_at=context.received_at)
     match context.message.status:
         case "new":
             if await dispensations.is_from_message(context.tx, content, context.seq):
-                return record.outcome("stored")
+                return record.outcome("stored")  # The bulk insert of its run has stored it.
             await dispensations.store_new(context.tx, [content], now=context.now, seq=context.seq, counts=counts)
             if counts.duplicates:
-                findings = list((await differing(context.tx, [content])).values())
-                record.warnings = [*record.warnings, *_faults(record.rules, findings, context.message)]
+                differences = await differing(context.tx, [content])
+                warnings = _build_faults(record.rules, list(differences.values()), context.message)
+                record.warnings = [*record.warnings, *warnings]
         case "revise":
             is_outdated = await dispensations.revise(
                 context.tx,
@@ -309,7 +342,19 @@ async def _one_record(record: CheckedRecord) -> Outcome:
             )
         case "void":
             is_outdated = await dispensations.void(context.tx, content, now=context.now, seq=context.seq, counts=counts)
-    verdict = next((name for name in Counts.__slots__ if getattr(counts, name)), "kept_out")
-    return record.outcome(
-        {"duplicates": "duplicate", "voids_not_found": "void_not_found"}.get(verdict, verdict), is_outdated=is_outdated
-    )
+    return record.outcome(_choose_verdict(counts), is_outdated=is_outdated)
+
+
+def _choose_verdict(counts: Counts) -> str:
+    """Return the verdict for the counts of a single record. It is ``kept_out`` if the record was not counted."""
+    if counts.stored:
+        return "stored"
+    if counts.duplicates:
+        return "duplicate"
+    if counts.revised:
+        return "revised"
+    if counts.voided:
+        return "voided"
+    if counts.voids_not_found:
+        return "void_not_found"
+    return "kept_out"

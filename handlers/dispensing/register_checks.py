@@ -1,6 +1,8 @@
-"""Run the checks that need the register or the drug table (checks R09.unlisted, R21, R22, R28, R31).
+"""Run the checks that need the register of dispensers or the drug table (checks R09.unlisted, R21, R22, R28, R31).
 
-Both tables are read once for a batch. Late, exempt and not reportable records are stored and marked (rules 40, 43, 44).
+Both tables are read once for a batch. A finding names a failed check and the ASAP field that it concerns, such as PRE02.
+A mark is a flag that is stored with a record: late, exempt or not reportable (rules 40, 43, 44). A submitter is a broker
+user that may report for a dispenser.
 """
 
 from __future__ import annotations
@@ -28,12 +30,15 @@ from store.dispensing.dispensers import Dispenser, Facility
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import Drug
 
-LATE, NOT_REPORTABLE, EXEMPT = "late", "not_reportable", "exempt:"
-_COMPOUND_START = "99999"
-_ANIMAL = "02"
+LATE = "late"
+NOT_REPORTABLE = "not_reportable"
+EXEMPT = "exempt:"  # The reason for the exemption follows this prefix.
 
-_NO_DEA = Finding("R22", "PRE02")
-_SHORT = Finding("R28", "DSP10")
+_COMPOUND_PREFIX = "99999"  # A product ID with this prefix stands for a compound, and is not a real NDC.
+_ANIMAL = "02"  # The species code (PAT20) of a veterinary patient.
+
+_MISSING_PRESCRIBER_DEA = Finding("R22", "PRE02")
+_NOT_REPORTABLE_FINDING = Finding("R28", "DSP10")
 UNKNOWN_REVISED = Finding("R29", "DSP01")
 UNKNOWN_LATE = Finding("R29", "DSP01", "It counts as late.")
 UNKNOWN_VOIDED = Finding("R29.void", "DSP01")
@@ -59,11 +64,14 @@ class Source:
     """A pharmacy as the register knows it, with any fault of it or of its submitter."""
 
     known: Dispenser | None
+    """The registered dispenser, or None if it is not registered or the program has no register."""
     facility: Facility
+    """The type of facility, on which exemptions depend. It may be empty."""
     finding: Finding | None
+    """What is wrong with the pharmacy's numbers or its submitter (check R21), if anything."""
     kind: DispenserKind = "pharmacy"
     may_be_exempt: bool = False
-    """Whether its records need to be asked for exemptions (rule 43)."""
+    """Whether its records must be checked for exemptions (rule 43)."""
 
     @property
     def is_unknown(self) -> bool:
@@ -76,7 +84,7 @@ class Source:
         return self.finding is not None and self.finding.check == "R21.submitter"
 
 
-_ANYONE = Source(None, "", None)
+_UNCHECKED_SOURCE = Source(None, "", None)
 
 
 class RegisterChecks:
@@ -90,12 +98,16 @@ class RegisterChecks:
         policy: Policy,
         contact: str = "",
     ) -> None:
-        self._register, self._table, self._today, self._policy = register, table, today, policy
+        self._register = register
+        self._table = table
+        self._today = today
+        self._policy = policy
+        # ``contact`` is how to reach the program. These findings show it to the sender.
         self._unknown = Finding("R21", "PHA03", expected=contact)
         self._foreign = Finding("R21.submitter", "PHA03", expected=contact)
         self._unlisted = Finding("R09.unlisted", "DSP08", expected=contact)
-        self._drugs = cache(self._check_drugs)
-        self._late = cache(self._check_day)
+        self._cached_drug_check = cache(self._check_drugs)
+        self._cached_deadline_check = cache(self._check_day)
 
     def source(self, numbers: Sequence[str], declared_type: str, sender: str) -> Source:
         """Return the dispenser of these numbers (DEA, NPI, NCPDP), and any fault of it or its submitter (check R21, rule 61).
@@ -104,31 +116,39 @@ class RegisterChecks:
         another number belongs to somebody else.
         """
         if self._register is None and not declared_type:
-            return _ANYONE
+            return _UNCHECKED_SOURCE
         facility = FACILITY_OF_TYPE.get(declared_type, "")
         if self._register is None:
             return Source(None, facility, None, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility))
-        known = next((self._register[number] for number in numbers if number in self._register), None)
-        if known is None:
+        dispenser = next((self._register[number] for number in numbers if number in self._register), None)
+        if dispenser is None:
             return Source(None, facility, self._unknown, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility))
-        facility = known.facility or facility
-        mixed = Finding("R21.numbers", "PHA03") if self._is_mixed(numbers, known) else None
-        finding = mixed if sender in known.submitters else self._foreign
-        return Source(known, facility, finding, known.kind, bool(facility or known.exemptions))
+        facility = dispenser.facility or facility
+        finding = None
+        if sender not in dispenser.submitters:
+            finding = self._foreign
+        elif self._has_conflicting_numbers(numbers, dispenser):
+            finding = Finding("R21.numbers", "PHA03")
+        may_be_exempt = bool(facility or dispenser.exemptions)
+        return Source(dispenser, facility, finding, dispenser.kind, may_be_exempt)
 
     def foreign(self, dispenser: str, sender: str) -> Finding | None:
         """Return a finding if this sender may not report for the dispenser (rule 61)."""
-        known = None if self._register is None else self._register.get(dispenser)
-        return None if known is None or sender in known.submitters else self._foreign
+        registered = None if self._register is None else self._register.get(dispenser)
+        if registered is None or sender in registered.submitters:
+            return None
+        return self._foreign
 
-    def _is_mixed(self, numbers: Sequence[str], known: Dispenser) -> bool:
-        """Whether one of these numbers is another dispenser's, or not the one that the register has of this dispenser."""
+    def _has_conflicting_numbers(self, numbers: Sequence[str], dispenser: Dispenser) -> bool:
+        """Return whether a number differs from the dispenser's registered one, or belongs to another dispenser."""
         assert self._register is not None
-        registered = (known.dea, known.npi, known.ncpdp)
-        return any(
-            number and number != own and (own or number in self._register)
-            for number, own in zip(numbers, registered, strict=True)
-        )
+        registered_numbers = (dispenser.dea, dispenser.npi, dispenser.ncpdp)
+        for number, registered_number in zip(numbers, registered_numbers, strict=True):
+            if not number or number == registered_number:
+                continue
+            if registered_number or number in self._register:
+                return True
+        return False
 
     def record(
         self, content: Content, detail: Detail, source: Source, *, is_new: bool
@@ -137,25 +157,33 @@ class RegisterChecks:
 
         The late mark of a revision counts only if it is stored as new. Otherwise the earlier record keeps its own mark (rule 40).
         """
-        is_scheduled, findings, marks = self._drugs(
+        is_scheduled, findings, marks = self._cached_drug_check(
             content.products, bool(content.ingredients), content.days_supply, content.species
         )
+        # A controlled substance needs the prescriber's DEA number (check R22).
         if (
             is_scheduled
             and not content.prescriber_dea.strip()
             and (content.prescriber_npi.strip() or content.species == _ANIMAL)
         ):
-            findings = (_NO_DEA, *findings)
+            findings = (_MISSING_PRESCRIBER_DEA, *findings)
         if source.may_be_exempt and (exemption := self._exemption(content, detail, source)):
-            return EXEMPT + exemption, [finding for finding in findings if finding is not _SHORT]
-        if not marks and (late := self._late(source.kind, detail.dispensed_on)):
-            return LATE, (*findings, *late) if is_new else findings
-        return marks, findings
+            return EXEMPT + exemption, [finding for finding in findings if finding is not _NOT_REPORTABLE_FINDING]
+        if marks:  # A record that need not be reported cannot be late.
+            return marks, findings
+        late_findings = self._cached_deadline_check(source.kind, detail.dispensed_on)
+        if not late_findings:
+            return marks, findings
+        if is_new:
+            findings = (*findings, *late_findings)
+        return LATE, findings
 
     def has_no_findings(self, days: Collection[str], source: Source) -> bool:
         """Whether no record dispensed on these days can get a mark or a finding: no drug table, no exemption, all in time."""
         return (
-            self._table is None and not source.may_be_exempt and not any(self._late(source.kind, day) for day in days)
+            self._table is None
+            and not source.may_be_exempt
+            and not any(self._cached_deadline_check(source.kind, day) for day in days)
         )
 
     def count_unlisted(self, contents: Iterable[Content]) -> int | None:
@@ -188,21 +216,24 @@ class RegisterChecks:
         """Return whether the drug is scheduled, its findings and its mark. In a compound, the strictest ingredient decides."""
         if self._table is None:
             return False, NO_FINDINGS, ""
-        known = [drug for product in products if (drug := self._table.get(product))]
-        findings = tuple(
-            self._unlisted._replace(field="CDI03", ingredient=place) if is_compound else self._unlisted
-            for place, product in enumerate(products)
-            if _is_ndc(product, self._policy) and product not in self._table
-        )
-        is_scheduled = any(drug.schedule for drug in known)
+        listed_drugs = [drug for product in products if (drug := self._table.get(product))]
+        findings = []
+        for index, product in enumerate(products):
+            if _is_ndc(product, self._policy) and product not in self._table:
+                finding = self._unlisted._replace(field="CDI03", ingredient=index) if is_compound else self._unlisted
+                findings.append(finding)
+        is_scheduled = any(drug.schedule for drug in listed_drugs)
         is_animal = species == _ANIMAL
-        if not known or any(
-            is_reportable(drug, days_supply=days_supply, is_animal=is_animal, policy=self._policy) for drug in known
-        ):
-            return is_scheduled, findings, ""
-        return is_scheduled, (_SHORT, *findings), NOT_REPORTABLE
+        has_reportable_drug = any(
+            is_reportable(drug, days_supply=days_supply, is_animal=is_animal, policy=self._policy)
+            for drug in listed_drugs
+        )
+        if has_reportable_drug or not listed_drugs:
+            return is_scheduled, tuple(findings), ""
+        return is_scheduled, (_NOT_REPORTABLE_FINDING, *findings), NOT_REPORTABLE
 
     def _check_day(self, kind: DispenserKind, dispensed_on: str) -> tuple[Finding, ...]:
+        """Return a finding if a record dispensed on this day is past its reporting deadline (check R31)."""
         day = date.fromisoformat(dispensed_on)
         if not self._policy.first_day <= day < self._today:
             return NO_FINDINGS
@@ -226,10 +257,15 @@ async def checks_and_sources(
     context: AnyContext, pharmacies: Sequence[Pharmacy], products: Collection[str]
 ) -> tuple[RegisterChecks, list[Source]]:
     """Return the checks for the records of a message, and each of its pharmacies as the register knows it."""
-    numbers = {number for one in pharmacies for number in (one.dea, one.npi, one.ncpdp) if number}
-    today, sender = context.received_on, context.envelope.sender
+    numbers = {number for pharmacy in pharmacies for number in (pharmacy.dea, pharmacy.npi, pharmacy.ncpdp) if number}
+    today = context.received_on
+    sender = context.envelope.sender
     checks = await load_register_checks(context.tx, numbers, products, today=today, programme=context.programme)
-    return checks, [checks.source((one.dea, one.npi, one.ncpdp), _dispenser_type(one), sender) for one in pharmacies]
+    sources = [
+        checks.source((pharmacy.dea, pharmacy.npi, pharmacy.ncpdp), _dispenser_type(pharmacy), sender)
+        for pharmacy in pharmacies
+    ]
+    return checks, sources
 
 
 def _dispenser_type(pharmacy: Pharmacy) -> str:
@@ -238,4 +274,4 @@ def _dispenser_type(pharmacy: Pharmacy) -> str:
 
 
 def _is_ndc(product: str, policy: Policy) -> bool:
-    return len(product) == policy.ndc_digits and product.isdigit() and not product.startswith(_COMPOUND_START)
+    return len(product) == policy.ndc_digits and product.isdigit() and not product.startswith(_COMPOUND_PREFIX)

@@ -1,11 +1,13 @@
-"""Decide what is left to do of a transaction that is sent again (rules 48, 49).
+"""Decide what remains to be done when a submission is sent again (rules 48, 49).
 
-The pharmacies that the register kept out are tried again, as of the first attempt. The others are only reported on.
+A pharmacy is "barred" if the first attempt stored nothing for it because of the register of dispensers (check R21).
+Barred pharmacies are processed again, with the timestamp of the first attempt. All other pharmacies are "settled": they
+only appear in the status report. A fault is an error or a warning in that report.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Any
@@ -17,15 +19,15 @@ from messages.asap.report import FileReport
 from messages.asap.validation_errors import Fault
 from store.contract import as_moment, as_text
 from store.dispensing import repeats
-from store.dispensing.dispensations import Content, Counts
+from store.dispensing.dispensations import Content, Counts, Identity
 from store.dispensing.submissions import OpenError
 
-_NOBODY = Source(known=None, facility="", finding=None)
+_UNREGISTERED = Source(known=None, facility="", finding=None)
 
 
 @dataclass(frozen=True, slots=True)
 class Settled:
-    """The earlier report on a transaction, and the places of the pharmacies that are not tried again."""
+    """The earlier report on a transaction, and the indexes (``places``) of its settled pharmacies."""
 
     report: Mapping[str, Any] = field(default_factory=dict)
     places: frozenset[int] = frozenset()
@@ -34,22 +36,24 @@ class Settled:
     def of(cls, read: ReadSubmission, report: Mapping[str, Any]) -> Settled:
         """Return which pharmacies the register did not keep out (check R21), according to the earlier report."""
         errors = [fault for fault in report["faults"] if fault["severity"] == "error"]
-        named = {fault["pharmacy"] for fault in errors if fault["check"] == "R21"}
-        # A full list of errors may leave that one out. Then every pharmacy counts of which nothing took effect.
-        is_cut = len(errors) == len(report["faults"]) < report["faults_total"]
-        barred = {
-            pharmacy.index
-            for pharmacy, block in zip(read.pharmacies, report["pharmacies"], strict=False)
-            if not block["valid"]
-            and (pharmacy.label in named or (is_cut and (block["total"] or report.get("zero_reports_in_error"))))
-        }
+        unregistered_labels = {fault["pharmacy"] for fault in errors if fault["check"] == "R21"}
+        # A report lists a limited number of faults, so other errors may have displaced an R21 error.
+        # In that case, every pharmacy of which nothing was accepted counts as barred.
+        is_truncated = len(errors) == len(report["faults"]) < report["faults_total"]
+        barred = set()
+        for pharmacy, counts in zip(read.pharmacies, report["pharmacies"], strict=False):
+            if counts["valid"]:
+                continue
+            may_be_unlisted = is_truncated and (counts["total"] or report.get("zero_reports_in_error"))
+            if pharmacy.label in unregistered_labels or may_be_unlisted:
+                barred.add(pharmacy.index)
         return cls(report, frozenset(range(len(read.pharmacies))) - barred)
 
     def rest_of(self, read: ReadSubmission) -> ReadSubmission:
         """Return the submission without anything to store for the settled pharmacies."""
         if not self.places:
             return read
-        numbers = {pharmacy.dispenser for pharmacy in read.pharmacies if pharmacy.index not in self.places}
+        retried_numbers = {pharmacy.dispenser for pharmacy in read.pharmacies if pharmacy.index not in self.places}
         return replace(
             read,
             report=self._with_earlier_errors(read),
@@ -59,12 +63,12 @@ class Settled:
             ),
             zero_reports=tuple(zero for zero in read.zero_reports if zero.pharmacy not in self.places),
             runs=tuple(run for run in read.runs if run.pharmacy not in self.places),
-            errors=tuple(error for error in read.errors if error.dispenser in numbers),
+            errors=tuple(error for error in read.errors if error.dispenser in retried_numbers),
         )
 
     def sources(self, sources: Sequence[Source]) -> list[Source]:
-        """Return the sources without those of the settled pharmacies, which get no second check and no second e-mail."""
-        return [_NOBODY if place in self.places else source for place, source in enumerate(sources)]
+        """Blank out the register entries of settled pharmacies, so that they are not checked or emailed again."""
+        return [_UNREGISTERED if index in self.places else source for index, source in enumerate(sources)]
 
     def counts(self, place: int) -> Counts:
         """Return the counts that a pharmacy starts with. What took effect before is a duplicate now."""
@@ -75,13 +79,17 @@ class Settled:
 
     def _with_earlier_errors(self, read: ReadSubmission) -> FileReport:
         """Return the reader's report, with the errors that the store found in the settled pharmacies."""
-        report, pharmacies = read.report, list(read.report.pharmacies)
-        for place in self.places:
-            block = self.report["pharmacies"][place]
-            pharmacies[place] = replace(
-                pharmacies[place], **{name: block[name] for name in ("valid", "with_warnings", "with_errors")}
+        report = read.report
+        pharmacies = list(report.pharmacies)
+        for index in self.places:
+            earlier_counts = self.report["pharmacies"][index]
+            pharmacies[index] = replace(
+                pharmacies[index],
+                valid=earlier_counts["valid"],
+                with_warnings=earlier_counts["with_warnings"],
+                with_errors=earlier_counts["with_errors"],
             )
-        labels = {read.pharmacies[place].label for place in self.places}
+        labels = {read.pharmacies[index].label for index in self.places}
         listed = {(fault.check, fault.line) for fault in report.faults}
         earlier = tuple(
             Fault(**fault, ending="")
@@ -105,28 +113,37 @@ async def as_of_first_attempt(context: AnyContext, read: ReadSubmission, contact
     if first is None:
         return read
     created_at = min(first.created_at, read.created_at)
-    prescriptions = {content[:2] for run in read.runs for content in run.contents}
-    changed = await repeats.changed_since(context.tx, prescriptions | {error[:2] for error in read.errors}, first.seq)
-    # Between equal times the later message wins, and that would be this one.
+    prescriptions = {(content.dispenser, content.prescription_number) for run in read.runs for content in run.contents}
+    prescriptions |= {(error.dispenser, error.prescription_number) for error in read.errors}
+    change_times = await repeats.changed_since(context.tx, prescriptions, first.seq)
+    # If two versions have the same time, the later message wins. That would be this one, so it is dated just before.
     just_before = as_text(as_moment(created_at) - timedelta(microseconds=1))
 
-    def dated(content: Content) -> Content:
-        said_at = just_before if changed.get(content[:6]) == created_at else created_at
-        return content if content.said_at == said_at else content._replace(said_at=said_at)
+    def backdate(content: Content) -> Content:
+        is_tie = change_times.get(content.identity) == created_at
+        timestamp = just_before if is_tie else created_at
+        return content if content.said_at == timestamp else content._replace(said_at=timestamp)
 
-    corrected: dict[tuple[object, ...], list[tuple[str, str, str]]] = {}
-    for dispenser, number, filled_on, fill_number, _, partial_fill in changed:
-        corrected.setdefault((dispenser, number), []).append((str(filled_on), str(fill_number), str(partial_fill)))
-    return replace(
-        read,
-        created_at=created_at,
-        made_at=None,
-        runs=tuple(replace(run, contents=[dated(content) for content in run.contents]) for run in read.runs),
-        errors=tuple(error for error in read.errors if not _is_among(error, corrected.get(error[:2], ()))),
-    )
+    runs = tuple(replace(run, contents=[backdate(content) for content in run.contents]) for run in read.runs)
+    errors = _drop_corrected_errors(read.errors, change_times)
+    return replace(read, created_at=created_at, made_at=None, runs=runs, errors=errors)
 
 
-def _is_among(error: OpenError, fills: Sequence[tuple[str, str, str]]) -> bool:
-    """Return whether one of these fills of its prescription corrects the error. A field that was wrong matches any value."""
-    wanted = (error.filled_on, error.fill_number, error.partial_fill)
-    return any(all(own in ("", value) for own, value in zip(wanted, fill, strict=True)) for fill in fills)
+def _drop_corrected_errors(errors: Sequence[OpenError], changed_keys: Iterable[Identity]) -> tuple[OpenError, ...]:
+    """Return the errors of rejected records that none of the changed records corrects."""
+    fills_by_prescription: dict[tuple[object, ...], list[tuple[str, str, str]]] = {}
+    for dispenser, prescription_number, filled_on, fill_number, _quantity, partial_fill in changed_keys:
+        fills = fills_by_prescription.setdefault((dispenser, prescription_number), [])
+        fills.append((str(filled_on), str(fill_number), str(partial_fill)))
+    uncorrected = []
+    for error in errors:
+        fills = fills_by_prescription.get((error.dispenser, error.prescription_number), [])
+        if not any(_corrects_error(fill, error) for fill in fills):
+            uncorrected.append(error)
+    return tuple(uncorrected)
+
+
+def _corrects_error(fill: tuple[str, str, str], error: OpenError) -> bool:
+    """Return whether a fill of the same prescription corrects the error. An invalid field is empty, and matches any value."""
+    expected_values = (error.filled_on, error.fill_number, error.partial_fill)
+    return all(expected in ("", actual) for expected, actual in zip(expected_values, fill, strict=True))

@@ -1,4 +1,9 @@
-"""Report on a submission: in the result of the answer, and by e-mail (rules 46, 47)."""
+"""Build the status report of a submission, both for the reply to its sender and for emails (rules 46, 47).
+
+A fault is a validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A report's
+``form`` is the type of submission: records, zero_report, void (of a whole transaction), test or failed. One submission can
+cover several pharmacies, and a pharmacy's contact may only see the part about their own.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +35,13 @@ _PHARMACIES_MAX = 5000
 def result_of(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
     """Return the report with the outcome of the records, in the stable shape for senders (rule 47)."""
     pharmacies: list[JsonValue] = []
-    for number, block in enumerate(report.pharmacies):
-        of = counts[number] if number < len(counts) else Counts()
-        pharmacies.append({**block.as_json(), **of.by_name()})
-    of_all: dict[str, JsonValue] = {}
-    if report.form == "void" and counts:  # of a whole transaction, not of single pharmacies
-        of_all = {"voided": counts[0].voided, "voids_not_found": counts[0].voids_not_found}
-    return {**report.as_json(), "pharmacies": pharmacies, **of_all}
+    for index, validation_counts in enumerate(report.pharmacies):
+        storage_counts = counts[index] if index < len(counts) else Counts()
+        pharmacies.append({**validation_counts.as_json(), **storage_counts.by_name()})
+    void_counts: dict[str, JsonValue] = {}
+    if report.form == "void" and counts:  # These counts are for the whole transaction, not for one pharmacy.
+        void_counts = {"voided": counts[0].voided, "voids_not_found": counts[0].voids_not_found}
+    return {**report.as_json(), "pharmacies": pharmacies, **void_counts}
 
 
 def number_of(pharmacy: Mapping[str, Any]) -> str:
@@ -46,20 +51,34 @@ def number_of(pharmacy: Mapping[str, Any]) -> str:
 
 def part_of_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict[str, JsonValue]:
     """Return a stored result as the contact of some of its pharmacies got it by e-mail."""
-    blocks = result["pharmacies"]
-    own = [place for place, block in enumerate(blocks) if number_of(block) in numbers]
-    if len(own) == len(blocks):
+    all_pharmacies = result["pharmacies"]
+    own_indexes = [index for index, pharmacy in enumerate(all_pharmacies) if number_of(pharmacy) in numbers]
+    if len(own_indexes) == len(all_pharmacies):
         return dict(result)
-    pharmacies = tuple(PharmacyCounts(*(block[name] for name in PharmacyCounts.__slots__)) for block in blocks)
-    faults = tuple(Fault(**fault, ending="") for fault in result["faults"])
-    form: Form = "test" if result["verdict"] == "test" else "records"
-    if form == "records" and not any(pharmacies[place].total for place in own):
+    own_pharmacies = [all_pharmacies[index] for index in own_indexes]
+
+    form: Form
+    if result["verdict"] == "test":
+        form = "test"
+    elif any(pharmacy["total"] for pharmacy in own_pharmacies):
+        form = "records"
+    else:
         form = "zero_report"
-    whole = FileReport(result["version"], result["transaction"], form, pharmacies, faults, result["faults_total"])
-    wrong = {fault.pharmacy for fault in faults if fault.severity == "error"}
-    zero_reports = sum(not blocks[place]["total"] and _label_of(blocks[place]) not in wrong for place in own)
-    part = _report_on(whole, own, zero_reports=zero_reports)
-    return part.as_json() | {"pharmacies": [blocks[place] for place in own]}
+    counts = tuple(_read_pharmacy_counts(pharmacy) for pharmacy in all_pharmacies)
+    faults = tuple(Fault(**fault, ending="") for fault in result["faults"])
+    full_report = FileReport(result["version"], result["transaction"], form, counts, faults, result["faults_total"])
+
+    # A pharmacy with neither records nor errors has sent a valid zero report.
+    labels_with_errors = {fault.pharmacy for fault in faults if fault.severity == "error"}
+    zero_reports = sum(
+        not pharmacy["total"] and _format_label(pharmacy) not in labels_with_errors for pharmacy in own_pharmacies
+    )
+    own_report = _restrict_report(full_report, own_indexes, zero_reports=zero_reports)
+    return own_report.as_json() | {"pharmacies": own_pharmacies}
+
+
+def _read_pharmacy_counts(pharmacy: Mapping[str, Any]) -> PharmacyCounts:
+    return PharmacyCounts(*(pharmacy[name] for name in PharmacyCounts.__slots__))
 
 
 def faults_of_record(
@@ -69,7 +88,7 @@ def faults_of_record(
 
     The values are those of an open error, so ``number`` and ``filled_on`` are empty if they were themselves wrong.
     """
-    labels = {_label_of(block) for block in result["pharmacies"] if number in ("", number_of(block))}
+    labels = {_format_label(block) for block in result["pharmacies"] if number in ("", number_of(block))}
     errors = [fault for fault in result["faults"] if fault["severity"] == "error" and fault["pharmacy"] in labels]
     return [
         fault
@@ -79,7 +98,7 @@ def faults_of_record(
     ]
 
 
-def _label_of(pharmacy: Mapping[str, Any]) -> str | None:
+def _format_label(pharmacy: Mapping[str, Any]) -> str | None:
     return pharmacy_label(pharmacy["dea"], pharmacy["ncpdp"], pharmacy["npi"])
 
 
@@ -102,171 +121,199 @@ async def mail_reports(
     contact: str = "",
 ) -> None:
     """E-mail the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47)."""
-    file = _file(context, file_name, after.report.transaction)
-    for address, own in (await _addressees(context, sources, contact)).items():
-        if _is_one_fill(context, after.report):
-            context.notify("submission.fill_report", address, _fill(context, read, after.report, counts))
+    full_report = after.report  # ``after`` is the submission after all checks; ``read`` is as it was parsed.
+    file_variables = _describe_file(context, file_name, full_report.transaction)
+    recipients = await _find_recipients(context, sources, contact)
+    for address, pharmacy_indexes in recipients.items():
+        if _is_one_fill(context, full_report):
+            context.notify("submission.fill_report", address, _describe_fill(context, read, full_report, counts))
             continue
-        confirmed = _confirmed(read, after, own)
-        report = _report_on(after.report, own, zero_reports=len(confirmed))
-        faults: dict[str, JsonValue] = {
+        zero_reports = _list_zero_reports(read, after, pharmacy_indexes)
+        report = _restrict_report(full_report, pharmacy_indexes, zero_reports=len(zero_reports))
+        fault_variables: dict[str, JsonValue] = {
             "faults_total": report.faults_total,
-            "faults": _mailed_faults(report.faults, are_many=len(report.pharmacies) > 1),
+            "faults": _describe_faults(report.faults, names_pharmacy=len(report.pharmacies) > 1),
         }
         if report.form == "failed":
-            context.notify("submission.failed", address, file | faults)
-            continue
-        if report.form == "zero_report" and report.status == "accepted":
-            context.notify("submission.zero_report", address, file | _some(confirmed))
-            continue
-        of = counts if report.form == "void" else [counts[place] for place in own]
-        facts = file | faults | {"status": report.status, "text": report.text} | _mailed_counts(report, of)
-        facts["zero_reports"] = confirmed[:_PHARMACIES_MAX]
-        context.notify("submission.status_report", address, facts)
+            context.notify("submission.failed", address, file_variables | fault_variables)
+        elif report.form == "zero_report" and report.status == "accepted":
+            context.notify("submission.zero_report", address, file_variables | _limit_pharmacies(zero_reports))
+        else:
+            own_counts = counts if report.form == "void" else [counts[index] for index in pharmacy_indexes]
+            variables = file_variables | fault_variables | {"status": report.status, "text": report.text}
+            variables |= _describe_counts(report, own_counts)
+            variables["zero_reports"] = zero_reports[:_PHARMACIES_MAX]
+            context.notify("submission.status_report", address, variables)
 
 
-async def _addressees(
+async def _find_recipients(
     context: HandlerContext[Any, Any], sources: Sequence[Source], uploader: str
 ) -> Mapping[str, Sequence[int]]:
-    """Return who gets the report, and on which pharmacies: the sender on all, else each pharmacy's contacts on its own.
+    """Return each address that gets the report, with the indexes of the pharmacies that it may see.
 
-    A file that failed names no pharmacy. Its report goes to the contacts that all pharmacies of the sender share. What reaches
-    nobody goes to the sender's contact. Without one, the administrators' digest lists the sender.
+    An uploader, or the address configured for the sender, sees all pharmacies. A pharmacy's contacts see their own.
+    A failed file names no pharmacy, so its report goes to the contacts that all of the sender's pharmacies share. A report
+    with no recipient goes to the sender's contact. If there is none, the administrators' digest lists the sender.
     """
-    sender, everything, named = context.envelope.sender, range(len(sources)), context.programme.submitters
+    sender = context.envelope.sender
+    all_indexes = range(len(sources))
+    configured_addresses = context.programme.submitters
     if uploader:
-        return {**_contacts(sources, but=uploader), uploader: everything}
-    if address := named.get(sender):
-        return {address: everything}
-    found = _contacts(sources)
+        return {**_group_by_contact(sources, exclude=uploader), uploader: all_indexes}
+    if address := configured_addresses.get(sender):
+        return {address: all_indexes}
+    recipients = _group_by_contact(sources)
     if not sources:
-        found = dict.fromkeys(await dispensers.contacts_of_submitter(context.tx, sender), everything)
-    if not found and (address := await publishers.contact_of(context.tx, sender) or named.get("*")):
-        return {address: everything}
-    return found
+        shared_contacts = await dispensers.contacts_of_submitter(context.tx, sender)
+        recipients = dict.fromkeys(shared_contacts, all_indexes)
+    if recipients:
+        return recipients
+    fallback = await publishers.contact_of(context.tx, sender) or configured_addresses.get("*")
+    return {fallback: all_indexes} if fallback else {}
 
 
-def _contacts(sources: Sequence[Source], but: str = "") -> Mapping[str, Sequence[int]]:
-    """Return the places of each contact's pharmacies."""
-    found: dict[str, tuple[str, list[int]]] = {}
-    for place, source in enumerate(sources):
-        if source.known is not None and not source.is_foreign:
-            for address in source.known.contacts:
-                found.setdefault(normalise_address(address), (address, []))[1].append(place)
-    found.pop(but, None)
-    return dict(found.values())
+def _group_by_contact(sources: Sequence[Source], exclude: str = "") -> Mapping[str, Sequence[int]]:
+    """Return the indexes of each contact's pharmacies. Of several spellings of an address, the first one is used."""
+    contacts: dict[str, tuple[str, list[int]]] = {}
+    for index, source in enumerate(sources):
+        if source.known is None or source.is_foreign:  # It is unregistered, or this sender may not report for it.
+            continue
+        for address in source.known.contacts:
+            _, indexes = contacts.setdefault(normalise_address(address), (address, []))
+            indexes.append(index)
+    contacts.pop(exclude, None)
+    return dict(contacts.values())
 
 
-def _report_on(report: FileReport, own: Sequence[int], *, zero_reports: int) -> FileReport:
-    """Return the report on some of its pharmacies only. Nobody may read about another pharmacy's prescriptions."""
-    if len(own) == len(report.pharmacies):
+def _restrict_report(report: FileReport, indexes: Sequence[int], *, zero_reports: int) -> FileReport:
+    """Return the report for some of its pharmacies only. Nobody may read about another pharmacy's prescriptions."""
+    if len(indexes) == len(report.pharmacies):
         return report
-    pharmacies = tuple(report.pharmacies[place] for place in own)
-    named = {pharmacy_label(one.dea, one.ncpdp, one.npi) for one in pharmacies}
+    pharmacies = tuple(report.pharmacies[index] for index in indexes)
+    labels = {pharmacy_label(pharmacy.dea, pharmacy.ncpdp, pharmacy.npi) for pharmacy in pharmacies}
     faults = tuple(
-        fault for fault in report.faults if fault.pharmacy in named or not (fault.pharmacy or fault.prescription)
+        fault for fault in report.faults if fault.pharmacy in labels or not (fault.pharmacy or fault.prescription)
     )
-    total = report.faults_total - len(report.faults) + len(faults)
-    # Without records, an error is one of the zero report.
-    wrong = int(not any(one.total for one in pharmacies) and any(fault.severity == "error" for fault in faults))
+    hidden_faults = len(report.faults) - len(faults)
+    has_records = any(pharmacy.total for pharmacy in pharmacies)
+    has_errors = any(fault.severity == "error" for fault in faults)
+    # If there are no records, an error must belong to a zero report.
+    rejected_zero_reports = 1 if has_errors and not has_records else 0
     return replace(
-        report, pharmacies=pharmacies, faults=faults, faults_total=total,
-        zero_reports=zero_reports + wrong, zero_reports_in_error=wrong,
-    )  # fmt: skip
+        report,
+        pharmacies=pharmacies,
+        faults=faults,
+        faults_total=report.faults_total - hidden_faults,
+        zero_reports=zero_reports + rejected_zero_reports,
+        zero_reports_in_error=rejected_zero_reports,
+    )
 
 
-def _file(context: HandlerContext[Any, Any], file_name: str, transaction: str | None) -> dict[str, JsonValue]:
-    received = moment_text(context.received_at, context.policy)
-    facts = {"received_at_text": received, "file_name": file_name, "transaction": transaction}
-    return {name: value for name, value in facts.items() if value}
+def _describe_file(context: HandlerContext[Any, Any], file_name: str, transaction: str | None) -> dict[str, JsonValue]:
+    """Return the template variables that identify the file, without empty ones."""
+    received_at_text = moment_text(context.received_at, context.policy)
+    variables = {"received_at_text": received_at_text, "file_name": file_name, "transaction": transaction}
+    return {name: value for name, value in variables.items() if value}
 
 
 def _is_one_fill(context: HandlerContext[Any, Any], report: FileReport) -> bool:
-    """Return whether a form made the file, of one record, or of a void and the record that replaces it."""
+    """Return whether the file comes from a portal form and holds one record, or a void and its replacement."""
     is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
     totals = [block.total for block in report.pharmacies]
     return is_from_form and report.form in ("records", "failed") and totals in ([], [1], [2])
 
 
-def _fill(
+def _describe_fill(
     context: HandlerContext[Any, Any], read: ReadSubmission, report: FileReport, counts: Sequence[Counts]
 ) -> dict[str, JsonValue]:
-    """Return what became of a fill from a form. Its author knows of no file."""
-    of = counts[0] if counts else Counts()
-    outcomes = {
-        "refused": report.status != "accepted",
-        "unchanged": any(fault.check == "R33" for fault in report.faults),
-        "corrected": of.revised or (of.stored and of.voided),
-        "stored": of.stored,
-        "withdrawn": of.voided,
-    }
-    numbers = [printable(content.prescription_number) for run in read.runs for content in run.contents]
-    numbers += [fault.prescription for fault in report.faults if fault.prescription]
-    facts: dict[str, JsonValue] = {
-        "outcome": next((outcome for outcome, applies in outcomes.items() if applies), "unchanged"),
-        "advice": list(dict.fromkeys(map(words_of, report.faults))),
+    """Return the template variables for a fill that was entered in a portal form. Its author never saw a file."""
+    fill_counts = counts[0] if counts else Counts()
+    variables: dict[str, JsonValue] = {
+        "outcome": _choose_fill_outcome(report, fill_counts),
+        "advice": list(dict.fromkeys(map(words_of, report.faults))),  # Each distinct message, in the form's wording.
         "entered_by": context.message.contact,
     }
-    return facts | _file(context, "", None) | ({"prescription": numbers[-1]} if numbers else {})
+    variables |= _describe_file(context, "", None)
+    prescriptions = [printable(content.prescription_number) for run in read.runs for content in run.contents]
+    prescriptions += [fault.prescription for fault in report.faults if fault.prescription]
+    if prescriptions:
+        variables["prescription"] = prescriptions[-1]
+    return variables
 
 
-def _confirmed(read: ReadSubmission, after: CheckedSubmission, own: Sequence[int]) -> list[JsonValue]:
-    """Return the zero reports that count, with pharmacy and period (rule 42)."""
-    return [
-        {**_identified(read.pharmacies[zero.pharmacy]), "begins_on": zero.begins_on, "ends_on": zero.ends_on}
-        for zero in read.zero_reports
-        if zero.pharmacy in own and zero.pharmacy not in after.barred
-    ]
+def _choose_fill_outcome(report: FileReport, counts: Counts) -> str:
+    if report.status != "accepted":
+        return "refused"
+    is_outdated = any(fault.check == "R33" for fault in report.faults)
+    if not is_outdated:
+        if counts.revised or (counts.stored and counts.voided):
+            return "corrected"
+        if counts.stored:
+            return "stored"
+        if counts.voided:
+            return "withdrawn"
+    return "unchanged"
 
 
-def _mailed_counts(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
+def _list_zero_reports(read: ReadSubmission, checked: CheckedSubmission, indexes: Sequence[int]) -> list[JsonValue]:
+    """Return the accepted zero reports of these pharmacies, each with its pharmacy and period (rule 42)."""
+    rows: list[JsonValue] = []
+    for zero_report in read.zero_reports:
+        if zero_report.pharmacy in indexes and zero_report.pharmacy not in checked.barred:
+            identifiers = _list_identifiers(read.pharmacies[zero_report.pharmacy])
+            rows.append({**identifiers, "begins_on": zero_report.begins_on, "ends_on": zero_report.ends_on})
+    return rows
+
+
+def _describe_counts(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
     """Return the outcome and the counts, in total and for each pharmacy with records."""
     if report.form == "void":
-        (of,) = counts
-        outcome = "void_unknown" if of.voids_not_found else "voided"
-        return {"outcome": outcome, "voided": of.voided, "in_all": [], **_some([])}
+        (void_counts,) = counts
+        outcome = "void_unknown" if void_counts.voids_not_found else "voided"
+        return {"outcome": outcome, "voided": void_counts.voided, "in_all": [], **_limit_pharmacies([])}
     outcome = "test" if report.form == "test" else "processed"
-    pharmacies: list[JsonValue] = []
-    in_all: dict[str, int] = {}
-    for block, of in zip(report.pharmacies, counts, strict=True):
-        numbers = {
-            "total": block.total,
-            "without_errors": block.valid,
-            "with_warnings": block.with_warnings,
-            "with_errors": block.with_errors,
-            **of.by_name(),
+    rows: list[JsonValue] = []
+    totals: dict[str, int] = {}
+    for pharmacy, storage_counts in zip(report.pharmacies, counts, strict=True):
+        row_counts = {
+            "total": pharmacy.total,
+            "without_errors": pharmacy.valid,
+            "with_warnings": pharmacy.with_warnings,
+            "with_errors": pharmacy.with_errors,
+            **storage_counts.by_name(),
         }
-        in_all = {name: in_all.get(name, 0) + number for name, number in numbers.items()}
-        if block.total:
-            pharmacies.append({**_identified(block), **numbers})
-    return {
-        "outcome": outcome,
-        "in_all": [dict(in_all)] if pharmacies else [],
-        **_some(pharmacies),
-    }
+        totals = {name: totals.get(name, 0) + count for name, count in row_counts.items()}
+        if pharmacy.total:
+            rows.append({**_list_identifiers(pharmacy), **row_counts})
+    return {"outcome": outcome, "in_all": [dict(totals)] if rows else [], **_limit_pharmacies(rows)}
 
 
-def _identified(one: Pharmacy | PharmacyCounts) -> dict[str, JsonValue]:
-    return {name: getattr(one, name) for name in ("dea", "ncpdp", "npi") if getattr(one, name)}
+def _list_identifiers(pharmacy: Pharmacy | PharmacyCounts) -> dict[str, JsonValue]:
+    return {name: getattr(pharmacy, name) for name in ("dea", "ncpdp", "npi") if getattr(pharmacy, name)}
 
 
-def _some(pharmacies: list[JsonValue]) -> dict[str, JsonValue]:
-    """Return as many pharmacies as the facts of an e-mail may have, and their true number."""
+def _limit_pharmacies(pharmacies: list[JsonValue]) -> dict[str, JsonValue]:
+    """Return as many pharmacies as an email may list, and their full count."""
     return {"pharmacies": pharmacies[:_PHARMACIES_MAX], "pharmacies_total": len(pharmacies)}
 
 
-def _mailed_faults(faults: Sequence[Fault], *, are_many: bool) -> list[JsonValue]:
-    """Return the faults for an e-mail, with their pharmacy if there are several. None names a patient (rule 47)."""
-    required = ("check", "severity", "message", "for_vendor")
-    optional = ("prescription", "segment", "field", "fill_date", "line", *(("pharmacy",) if are_many else ()))
-    return [
-        {name: getattr(fault, name) for name in required}
-        | {name: value for name in optional if (value := getattr(fault, name))}
-        for fault in faults
-    ]
+def _describe_faults(faults: Sequence[Fault], *, names_pharmacy: bool) -> list[JsonValue]:
+    """Return the faults as rows for an email. No row names a patient (rule 47)."""
+    required_fields = ("check", "severity", "message", "for_vendor")
+    optional_fields = ["prescription", "segment", "field", "fill_date", "line"]
+    if names_pharmacy:
+        optional_fields.append("pharmacy")
+    rows: list[JsonValue] = []
+    for fault in faults:
+        row = {name: getattr(fault, name) for name in required_fields}
+        for name in optional_fields:
+            if value := getattr(fault, name):
+                row[name] = value
+        rows.append(row)
+    return rows
 
 
 def label(dea: str, ncpdp: str, npi: str) -> str:
     """Return the numbers of a pharmacy as one text."""
-    given = [f"{name} {value}" for name, value in (("DEA", dea), ("NCPDP", ncpdp), ("NPI", npi)) if value]
-    return " · ".join(given) or "no identifier"
+    identifiers = [f"{name} {value}" for name, value in (("DEA", dea), ("NCPDP", ncpdp), ("NPI", npi)) if value]
+    return " · ".join(identifiers) or "no identifier"

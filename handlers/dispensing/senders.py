@@ -1,4 +1,8 @@
-"""Decide which sender may report for a dispenser, and who gets a sender's reports (rules 47, 61)."""
+"""Decide which sender may report for a dispenser, and who gets a sender's status reports (rules 47, 61).
+
+A sender, also called a publisher, is a broker user that is either configured in the settings or added later as a login.
+The senders that may report for a dispenser are its submitters.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from messages.dispenser import DispenserSenderContactSet, DispenserSenderDecided
 from messages.message import normalise_address
 from store.dispensing import dispensers, publishers
 
-_WITH_RECORDS = frozenset(
+_RECORD_MESSAGE_KINDS = frozenset(
     model.kind
     for model in (
         DispensationFileSubmitted,
@@ -33,7 +37,7 @@ _WITH_RECORDS = frozenset(
 def configured_senders(programme: Programme) -> Sequence[str]:
     """Return the broker users of the settings that may send records."""
     table = programme.publishers
-    return sorted(user for user in table if not _WITH_RECORDS.isdisjoint(table.kinds_of(user)))
+    return sorted(user for user in table if not _RECORD_MESSAGE_KINDS.isdisjoint(table.kinds_of(user)))
 
 
 async def is_sender(context: Context, name: str) -> bool:
@@ -45,13 +49,13 @@ async def is_sender(context: Context, name: str) -> bool:
 async def _sender_decided(context: HandlerContext[DispenserSenderDecided]) -> Done:
     """Add or remove one submitter, and leave the others alone."""
     message = context.message
-    known = await dispensers.get(context.tx, message.dispenser)
-    if known is None:
+    dispenser = await dispensers.get(context.tx, message.dispenser)
+    if dispenser is None:
         raise UNKNOWN
     if not message.is_allowed:
-        await publishers.take_from(context.tx, message.sender, [known.dispenser])
+        await publishers.take_from(context.tx, message.sender, [dispenser.dispenser])
     elif await is_sender(context, message.sender):
-        await publishers.allow(context.tx, message.sender, known.dispenser)
+        await publishers.allow(context.tx, message.sender, dispenser.dispenser)
     else:
         raise Refuse("sender_unknown", "No sender of this name may send records.", field="sender")
     return DONE

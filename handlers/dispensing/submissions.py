@@ -1,4 +1,10 @@
-"""Store the records and zero reports of a submission, and report on them (rules 42, 46 to 50)."""
+"""Store the records and zero reports of a submission, and report the result (rules 42, 46 to 50).
+
+A submission is an ASAP file or a JSON list of records. Its sender identifies it by a transaction control number (TH02).
+A zero report states that a pharmacy dispensed nothing in a period. A pharmacy is "barred" if nothing may be stored for
+it, because it is not in the register of dispensers or the sender may not report for it. ``context.seq`` is the sequence
+number of the message being handled, and also identifies the submission in the database.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +17,7 @@ from typing import Any
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
-from handlers.dispensing.apply_checks import CheckedSubmission
+from handlers.dispensing.apply_checks import CheckedSubmission, StoredRun
 from handlers.dispensing.differing import differing
 from handlers.dispensing.failed_files import close_damaged_copies
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
@@ -56,59 +62,74 @@ def unknown_dispenser(*numbers: str) -> Defer:
 async def store_submission(
     context: AnyContext, read: ReadSubmission, *, file_name: str, body_bytes: int, contact: str = ""
 ) -> Done:
-    """Store the submission's records and report on them; sent again it takes effect once (check F11, rules 46 to 48).
+    """Store a parsed submission and return its status report. Sending it again has no further effect (rules 46 to 48).
 
-    A transaction number is used up when anything of its submission took effect. Another submission under that number fails as a
-    whole. One of which nothing took effect can be corrected and sent again under its number. The same submission again
-    stores what the register kept out before. If there is nothing to store, it gets the earlier report.
-    ``contact`` is the person who sent it through a portal. Each has separate numbers, because pharmacies share that sender.
+    A transaction number is used up once any part of its submission has taken effect. Different content under that number
+    fails as a whole (check F11). If nothing took effect, the submission can be corrected and sent again under its number.
+    Resending the same content stores the records of pharmacies that were barred before. If there is nothing to store,
+    the sender gets the earlier report.
+
+    Args:
+        context: The message and its database transaction.
+        read: The parsed submission.
+        file_name: The name of the file, or an empty string.
+        body_bytes: The size of the submission as it was received.
+        contact: The person who sent it through a portal. Pharmacies share the portal as their sender, so each person has
+            separate transaction numbers.
     """
-    tx, sender = context.tx, context.envelope.sender
-    before = await submissions.find_processed(tx, sender, read.control_number, contact)
-    settled, completes_seq = Settled(), 0
-    if before is not None and before.is_used and read.report.form in ("records", "zero_report"):
-        if before.is_same(read.content_digest, read.created_at, body_bytes):
+    tx = context.tx
+    sender = context.envelope.sender
+    earlier = await submissions.find_processed(tx, sender, read.control_number, contact)
+
+    settled = Settled()  # The pharmacies that an earlier attempt already processed.
+    completes_seq = 0  # The earlier attempt that this one completes, if any.
+    if earlier is not None and earlier.is_used and read.report.form in ("records", "zero_report"):
+        if earlier.is_same(read.content_digest, read.created_at, body_bytes):
             await close_damaged_copies(context, read, contact)
-            settled, completes_seq = Settled.of(read, json.loads(before.report)), before.seq
+            settled = Settled.of(read, json.loads(earlier.report))
+            completes_seq = earlier.seq
             if len(settled.places) == len(read.pharmacies):
                 return done_or_refused(settled.report)
             read = settled.rest_of(read)
         else:
-            read = _under_used_number(read)
-    form = read.report.form
-    if form == "void" and (finished := await _report_on_finished_void(context, read, contact)) is not None:
-        return done_or_refused(finished)
-    if form == "records" and before is not None:
+            read = _fail_for_used_number(read)
+
+    submission_type = read.report.form
+    if submission_type == "void":
+        void_report = await _load_finished_void_report(context, read, contact)
+        if void_report is not None:
+            return done_or_refused(void_report)
+    if submission_type == "records" and earlier is not None:
         read = await as_of_first_attempt(context, read, contact)
-    register_checks, sources = await checks_and_sources(context, read.pharmacies, _products(read))
+
+    # ``sources`` has the register's entry for each pharmacy, in the order of the submission.
+    register_checks, sources = await checks_and_sources(context, read.pharmacies, _collect_products(read))
     sources = settled.sources(sources)
-    after = CheckedSubmission(read, register_checks, sources)
-    to_store = {run.pharmacy for run in read.runs} | {zero.pharmacy for zero in read.zero_reports}
-    if completes_seq and to_store <= after.barred:
+    checked = CheckedSubmission(read, register_checks, sources)
+    if completes_seq and _is_everything_barred(read, checked):
         return done_or_refused(settled.report)
     if context.policy.unknown_dispenser_holds:
-        for one, source in zip(read.pharmacies, sources, strict=True):
-            if source.is_unknown:
-                raise unknown_dispenser(one.dea, one.npi, one.ncpdp)
+        _defer_if_unregistered(read, sources)
+
     await receipts.keep_header(tx, context.seq, read.made_at, received_at=context.received_at)
-    counts = [settled.counts(place) for place in range(len(sources))]
-    await _store_runs(context, read.rules, after, counts)
+    counts = [settled.counts(index) for index in range(len(sources))]
+    await _store_runs(context, read.rules, checked, counts)
     await unprojected_patients.add(tx, read.patients, seq=context.seq)
-    if form == "void":
-        count, found = await _void_transaction(context, read, before, contact)
-        after.note_void(found, voided=count.voided)
-        counts = [count]
-    result = result_of(after.report, counts)
-    await _store_zero_reports(context, read, sources, after)
-    await update_deadlines(context, read, sources, after)
-    reachable = [one for one in read.pharmacies if one.fields and one.is_valid and one.index not in after.barred]
-    await registrants.update(tx, [(registrant_of(one.fields), read.created_at, context.seq) for one in reachable])
+    if submission_type == "void":
+        void_counts, void_findings = await _void_transaction(context, read, earlier, contact)
+        checked.note_void(void_findings, voided=void_counts.voided)
+        counts = [void_counts]
+    result = result_of(checked.report, counts)
+
+    await _store_zero_reports(context, read, sources, checked)
+    await update_deadlines(context, read, sources, checked)
+    await _update_pharmacy_details(context, read, checked)
     await submissions.insert(
         tx,
         sender=sender,
         transaction_control=read.control_number,
-        status=after.report.status,
-        verdict=after.report.verdict,
+        status=checked.report.status,
+        verdict=checked.report.verdict,
         version=read.report.version or "",
         file_name=file_name,
         body_bytes=body_bytes,
@@ -120,21 +141,53 @@ async def store_submission(
         contact=contact,
         completes_seq=completes_seq,
     )
-    named = {
-        (source.known.dispenser, one.dispenser)
-        for one, source in zip(read.pharmacies, sources, strict=True)
-        if source.known is not None and (contact or not (source.is_foreign and one.index in after.barred))
-    }
-    await submissions.name_pharmacies(tx, named, is_alone=len(sources) == 1, seq=context.seq)
-    await update_open_errors(context, read, sources, after, contact=contact, earlier=before)
-    if form == "records":
+    await _link_pharmacies(context, read, sources, checked, contact)
+    await update_open_errors(context, read, sources, checked, contact=contact, earlier=earlier)
+    if submission_type == "records":
         await _apply_earlier_void(context, read, contact)
-    await mail_reports(context, read, after, counts, sources=sources, file_name=file_name, contact=contact)
+
+    await mail_reports(context, read, checked, counts, sources=sources, file_name=file_name, contact=contact)
     context.publish("submission.processed", {name: value for name, value in result.items() if name != "faults"})
     return done_or_refused(result)
 
 
-def _under_used_number(read: ReadSubmission) -> ReadSubmission:
+def _is_everything_barred(read: ReadSubmission, checked: CheckedSubmission) -> bool:
+    """Return whether all records and zero reports belong to barred pharmacies."""
+    with_records = {run.pharmacy for run in read.runs}
+    with_zero_reports = {zero_report.pharmacy for zero_report in read.zero_reports}
+    return (with_records | with_zero_reports) <= checked.barred
+
+
+def _defer_if_unregistered(read: ReadSubmission, sources: Sequence[Source]) -> None:
+    """Defer the message if one of its pharmacies is not registered yet."""
+    for pharmacy, source in zip(read.pharmacies, sources, strict=True):
+        if source.is_unknown:
+            raise unknown_dispenser(pharmacy.dea, pharmacy.npi, pharmacy.ncpdp)
+
+
+async def _update_pharmacy_details(context: AnyContext, read: ReadSubmission, checked: CheckedSubmission) -> None:
+    """Store the name, address and phone number from the PHA segment of each accepted pharmacy."""
+    details = [
+        (registrant_of(pharmacy.fields), read.created_at, context.seq)
+        for pharmacy in read.pharmacies
+        if pharmacy.fields and pharmacy.is_valid and pharmacy.index not in checked.barred
+    ]
+    await registrants.update(context.tx, details)
+
+
+async def _link_pharmacies(
+    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission, contact: str
+) -> None:
+    """Store which registered pharmacies the submission reports on, each with the number that it has in the submission."""
+    links = set()
+    for pharmacy, source in zip(read.pharmacies, sources, strict=True):
+        is_unauthorized = source.is_foreign and pharmacy.index in checked.barred
+        if source.known is not None and (contact or not is_unauthorized):
+            links.add((source.known.dispenser, pharmacy.dispenser))
+    await submissions.name_pharmacies(context.tx, links, is_alone=len(sources) == 1, seq=context.seq)
+
+
+def _fail_for_used_number(read: ReadSubmission) -> ReadSubmission:
     """Return the submission as failed, because another one has its number (check F11)."""
     ledger = Ledger(read.rules)
     ledger.note(Finding("F11", "TH02"), 1)
@@ -160,110 +213,163 @@ def _salvage(read: ReadSubmission) -> SalvagedFile:
     return SalvagedFile(read.content_digest, pharmacies)
 
 
-def _products(read: ReadSubmission) -> set[str]:
+def _collect_products(read: ReadSubmission) -> set[str]:
     return {
         product for run in read.runs if run.status != "void" for content in run.contents for product in content.products
     }
 
 
 async def _store_runs(
-    context: AnyContext, rules: CheckRules, after: CheckedSubmission, counts: Sequence[Counts]
+    context: AnyContext, rules: CheckRules, checked: CheckedSubmission, counts: Sequence[Counts]
 ) -> None:
-    """Store the records in their order, and add them to the counts of their pharmacies."""
-    await other_numbers.take_over(context.tx, [(run.contents, context.seq) for run in after.runs], now=context.now)
-    for run in after.runs:
-        of = counts[run.pharmacy]
+    """Store the records in their order, and add them to the counts of their pharmacies.
+
+    A run is a series of consecutive records with the same pharmacy and status (new, revise or void).
+    """
+    # Imported copies of these records may be stored under another number of the same pharmacy.
+    await other_numbers.take_over(context.tx, [(run.contents, context.seq) for run in checked.runs], now=context.now)
+    for run in checked.runs:
+        run_counts = counts[run.pharmacy]
         if run.status == "new":
-            await dispensations.store_new(context.tx, run.contents, now=context.now, seq=context.seq, counts=of)
-            continue
-        is_revision = run.status == "revise"
-        change = dispensations.void
-        if is_revision:
-            change = partial(dispensations.revise, stores_unknown=stores_unknown(rules))
-        for content, line in zip(run.contents, run.lines, strict=True):
-            before, counted = of.revised + of.voided, of.total
-            is_outdated = await change(context.tx, content, now=context.now, seq=context.seq, counts=of)
-            if is_outdated:
-                after.note_outdated(run.pharmacy, content, line, is_void=not is_revision)
-                of.voids_not_found -= not is_revision and of.revised + of.voided == before
-                of.duplicates += of.total == counted  # The record is known, so it is neither missing nor in error.
-            elif of.revised + of.voided == before:
-                finding = unknown_revised(content) if is_revision else UNKNOWN_VOIDED
-                after.note_unknown(run.pharmacy, finding, content, line)
-    if any(of.stored or of.revised for of in counts):  # only now, because a void may follow the record that replaces it
-        after.note_duplicates(await find_duplicates(context.tx, [context.seq], after.revised_identities))
-    if repeated := [run for run in after.runs if run.status == "new" and counts[run.pharmacy].duplicates]:
-        corrected = {content[:6] for run in after.runs if run.status != "new" for content in run.contents}
-        contents = [content for run in repeated for content in run.contents if content[:6] not in corrected]
-        after.note_differing(await differing(context.tx, contents))
+            await dispensations.store_new(context.tx, run.contents, now=context.now, seq=context.seq, counts=run_counts)
+        else:
+            await _store_corrections(context, rules, checked, run, run_counts)
+
+    # Look for fills that were reported twice only now, because a void may follow the record that replaces it.
+    if any(pharmacy_counts.stored or pharmacy_counts.revised for pharmacy_counts in counts):
+        checked.note_duplicates(await find_duplicates(context.tx, [context.seq], checked.revised_identities))
+    await _warn_of_differing_duplicates(context, checked, counts)
 
 
-async def _report_on_finished_void(
+async def _store_corrections(
+    context: AnyContext, rules: CheckRules, checked: CheckedSubmission, run: StoredRun, counts: Counts
+) -> None:
+    """Apply a run of revisions or voids, and report those that are outdated or match no stored record (rule 49)."""
+    is_revision = run.status == "revise"
+    apply_correction = dispensations.void
+    if is_revision:
+        apply_correction = partial(dispensations.revise, stores_unknown=stores_unknown(rules))
+    for content, line in zip(run.contents, run.lines, strict=True):
+        changes_before = counts.revised + counts.voided
+        total_before = counts.total
+        is_outdated = await apply_correction(context.tx, content, now=context.now, seq=context.seq, counts=counts)
+        changed_nothing = counts.revised + counts.voided == changes_before
+        if is_outdated:
+            checked.note_outdated(run.pharmacy, content, line, is_void=not is_revision)
+            # The record exists, so it counts as a duplicate and not as missing or rejected.
+            if changed_nothing and not is_revision:
+                counts.voids_not_found -= 1
+            if counts.total == total_before:
+                counts.duplicates += 1
+        elif changed_nothing:
+            finding = unknown_revised(content) if is_revision else UNKNOWN_VOIDED
+            checked.note_unknown(run.pharmacy, finding, content, line)
+
+
+async def _warn_of_differing_duplicates(
+    context: AnyContext, checked: CheckedSubmission, counts: Sequence[Counts]
+) -> None:
+    """Warn of new records that were dropped as duplicates although they differ from the stored ones (check R34)."""
+    runs_with_duplicates = [run for run in checked.runs if run.status == "new" and counts[run.pharmacy].duplicates]
+    if not runs_with_duplicates:
+        return
+    corrected_keys = {content.identity for run in checked.runs if run.status != "new" for content in run.contents}
+    uncorrected = [
+        content for run in runs_with_duplicates for content in run.contents if content.identity not in corrected_keys
+    ]
+    checked.note_differing(await differing(context.tx, uncorrected))
+
+
+async def _load_finished_void_report(
     context: AnyContext, read: ReadSubmission, contact: str
 ) -> dict[str, JsonValue] | None:
-    """Return the report on an earlier void of the transaction, if that void withdrew all of it (rule 48)."""
-    kept = await submissions.last_void_report(context.tx, context.envelope.sender, read.control_number, contact)
-    report: dict[str, Any] = {} if kept is None else json.loads(kept)
-    is_unfinished = report.get("voids_not_found", 1) or any(fault["severity"] == "error" for fault in report["faults"])
-    return None if is_unfinished else report
+    """Return the report of an earlier void of the transaction, if that void removed all of it (rule 48)."""
+    stored = await submissions.last_void_report(context.tx, context.envelope.sender, read.control_number, contact)
+    if stored is None:
+        return None
+    report: dict[str, Any] = json.loads(stored)
+    if report.get("voids_not_found", 1):
+        return None
+    if any(fault["severity"] == "error" for fault in report["faults"]):
+        return None
+    return report
 
 
 async def _void_transaction(
     context: AnyContext, read: ReadSubmission, earlier: EarlierSubmission | None, contact: str
 ) -> tuple[Counts, Mapping[str, Finding]]:
-    """Withdraw the records of a transaction, and close its errors (TH03 = 04). A later transaction is withdrawn when it comes.
+    """Void all records of the ``earlier`` transaction, and close its open errors (TH03 = 04).
 
-    Records stay if the sender may no longer report for their dispenser (rule 61).
+    Records stay if the sender may no longer report for their dispenser (rule 61). A transaction that has not arrived yet
+    is voided when it does. Return the counts, and the findings by dispenser. The key ``""`` means the whole transaction.
     """
     if earlier is None:
         return Counts(voids_not_found=1), {"": UNKNOWN_TRANSACTION}
     if earlier.verdict == "zero_report":
         return Counts(), {"": ZERO_REPORT_STAYS}
-    parts = sorted(
-        {earlier.seq, *await submissions.parts_of(context.tx, context.envelope.sender, read.control_number, contact)}
-    )
+
+    # A transaction that was sent again may have taken effect through several messages.
+    stored_seqs = await submissions.parts_of(context.tx, context.envelope.sender, read.control_number, contact)
+    attempt_seqs = sorted({earlier.seq, *stored_seqs})
     order = await Order.among(context.tx, {earlier.seq, context.seq})
     void = order.withdrawal(Said(read.created_at, context.seq), Said(earlier.created_at, earlier.seq))
-    if void is None:
+    if void is None:  # The transaction is newer than this void.
         return Counts(), {"": OUTDATED_TRANSACTION}
-    its_dispensers = {dispenser for seq in parts for dispenser in await dispensations.dispensers_of(context.tx, seq)}
+
+    findings = await _find_unauthorized_dispensers(context, attempt_seqs)
+    barred = set(findings) if read.rules.severity("R21.submitter") == "error" else set()
+    voids = []
+    for seq in attempt_seqs:
+        voids += await dispensations.withdraw(context.tx, seq, void, now=context.now, but_of=barred)
+        await submissions.close_errors_of(context.tx, seq, but_of=barred, now=context.now)
+    outdated_count = sum(record.is_outdated for record in voids)
+    if outdated_count:
+        findings[""] = OUTDATED_TRANSACTION
+    return Counts(voided=len(voids) - outdated_count), findings
+
+
+async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]) -> dict[str, Finding]:
+    """Return a finding for each dispenser in these messages for which the sender may not report (rule 61)."""
+    dispensers: set[str] = set()
+    for seq in seqs:
+        dispensers.update(await dispensations.dispensers_of(context.tx, seq))
     register_checks = await load_register_checks(
-        context.tx, its_dispensers, (), today=context.today, programme=context.programme
+        context.tx, dispensers, (), today=context.today, programme=context.programme
     )
-    found: dict[str, Finding] = {
-        of: finding
-        for of in its_dispensers
-        if (finding := register_checks.foreign(of, context.envelope.sender)) is not None
-    }
-    barred = set(found) if read.rules.severity("R21.submitter") == "error" else set()
-    placed = []
-    for part in parts:
-        placed += await dispensations.withdraw(context.tx, part, void, now=context.now, but_of=barred)
-        await submissions.close_errors_of(context.tx, part, but_of=barred, now=context.now)
-    if outdated := sum(record.is_outdated for record in placed):
-        found[""] = OUTDATED_TRANSACTION
-    return Counts(voided=len(placed) - outdated), found
+    findings = {}
+    for dispenser in dispensers:
+        finding = register_checks.foreign(dispenser, context.envelope.sender)
+        if finding is not None:
+            findings[dispenser] = finding
+    return findings
 
 
 async def _apply_earlier_void(context: AnyContext, read: ReadSubmission, contact: str) -> None:
+    """Void the records that were just stored if a void of their transaction arrived before them (rule 49)."""
     voids = await submissions.voids_of(context.tx, context.envelope.sender, read.control_number, contact)
     if not voids:
         return
     order = await Order.among(context.tx, {context.seq, *(void.seq for void in voids)})
-    if meant := [said for void in voids if (said := order.withdrawal(void, Said(read.created_at, context.seq)))]:
-        await dispensations.withdraw(context.tx, context.seq, order.in_effect(meant)[-1], now=context.now)
+    transaction = Said(read.created_at, context.seq)
+    applicable_voids = []
+    for void in voids:
+        if effective_void := order.withdrawal(void, transaction):
+            applicable_voids.append(effective_void)
+    if applicable_voids:
+        last_void = order.in_effect(applicable_voids)[-1]
+        await dispensations.withdraw(context.tx, context.seq, last_void, now=context.now)
         await submissions.close_errors_of(context.tx, context.seq, but_of=(), now=context.now)
 
 
 async def _store_zero_reports(
-    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], after: CheckedSubmission
+    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission
 ) -> None:
     for zero in read.zero_reports:
-        if zero.pharmacy not in after.barred:
-            known = sources[zero.pharmacy].known
+        if zero.pharmacy not in checked.barred:
+            registered = sources[zero.pharmacy].known
             await submissions.insert_zero_report(
                 context.tx,
-                read.pharmacies[zero.pharmacy].dispenser if known is None else known.dispenser,
+                read.pharmacies[zero.pharmacy].dispenser if registered is None else registered.dispenser,
                 period_from=zero.begins_on,
                 period_to=zero.ends_on,
                 received_at=context.received_at,

@@ -1,4 +1,8 @@
-"""Send reminders of open errors and of overdue submissions (rules 42, 47)."""
+"""Send daily reminders of open errors and of overdue submissions (rules 42, 47).
+
+An open error is a rejected record, a failed file or a period of missing days that nobody has corrected yet. A sender is
+the broker user that submitted the data. These scheduled jobs are generators: each ``yield`` ends one step of the work.
+"""
 
 from __future__ import annotations
 
@@ -138,14 +142,16 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     policy = context.policy
     if not is_business_day(context.today, policy):
         return
-    steps = sorted(policy.overdue_notice_days)
+    steps = sorted(policy.overdue_notice_days)  # The numbers of business days after which a reminder is due.
     # The scheduler has waited for the backlog already, and `pmp sweep` is meant not to wait.
     async for page in overdue(context.tx, context.today, policy, checks_backlog=False):
-        known = await dispensers.by_number(context.tx, {one.number for one in page}) or {}
-        for one in page:
-            if one.business_days >= steps[0] and one.number in known:
-                for address in known[one.number].contacts:
-                    _notify_overdue(context, one, address, max(step for step in steps if step <= one.business_days))
+        register = await dispensers.by_number(context.tx, {dispenser.number for dispenser in page}) or {}
+        for dispenser in page:
+            if dispenser.business_days < steps[0] or dispenser.number not in register:
+                continue
+            latest_step = max(step for step in steps if step <= dispenser.business_days)
+            for address in register[dispenser.number].contacts:
+                _notify_overdue(context, dispenser, address, latest_step)
         yield
 
 
@@ -160,6 +166,7 @@ def _notify_overdue(context: Context, one: Overdue, address: str, step: int) -> 
             "due_on": one.due_on.isoformat(),
             "days_overdue": one.business_days,
         },
+        # This key prevents a second email for the same deadline and step.
         occasion=f"{one.dispenser}:{one.due_on.isoformat()}:{step}",
         is_per_address=address != one.contact_email,
     )

@@ -55,6 +55,11 @@ class Content(NamedTuple):
     ingredients: str = ""
 
     @property
+    def identity(self) -> Identity:
+        """Return the record's key, which is its first six columns, as a plain tuple (rule 48)."""
+        return self[:6]
+
+    @property
     def products(self) -> tuple[str, ...]:
         """Return the numbers by which the drugs are looked up: the product, or all ingredients of a compound."""
         return tuple(self.ingredients.split()) if self.ingredients else (self.product_id,)
