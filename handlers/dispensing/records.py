@@ -184,7 +184,7 @@ class _Batch:
 
         # A record never counts as created after it was received (rule 49).
         created_at = min(context.envelope.sent_at or context.received_at, context.received_at)
-        content = self._checks.content(record, _read_original_text(context), said_at=self._as_text(created_at))
+        content = self._checks.content(record, _original(context), said_at=self._as_text(created_at))
         findings = self._checks.findings(record, content, is_as_sent=record is context.message)
         if pharmacy_findings := dispenser_findings(dispenser):
             findings = (*pharmacy_findings, *findings)
@@ -284,7 +284,7 @@ def _format_warning(fault: Fault) -> JsonValue:
     return {"check": fault.check, "field": fault.field, "text": fault.message, "for_vendor": fault.for_vendor}
 
 
-def _read_original_text(context: RecordContext) -> str:
+def _original(context: RecordContext) -> str:
     """Return the record as it was sent (rule 50). A compressed message is returned as JSON text."""
     if context.envelope.content_encoding:
         return context.message.model_dump_json(exclude_none=True)
