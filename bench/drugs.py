@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from bench.state import person
-from handlers.drugs.products import completed, is_identified
+from handlers.drugs.products import complete_drug, is_identified
 from messages.history_report import HistoryReport
 from store.contract import Store
 from store.dispensing import drugs
@@ -132,7 +132,7 @@ async def _scheduled(store: Store, rows: Sequence[Row], said: str) -> Counter[st
     named, counts = set(re.findall(r"[\d-]{9,}", said)), Counter[str]()
     for row in rows:
         drug = loaded.get(f"{_digits(row)}00")
-        if drug is not None and is_identified(completed(drug)):
+        if drug is not None and is_identified(complete_drug(drug)):
             counts["with a known substance"] += 1
         elif named & {row["PRODUCTNDC"], _digits(row)}:
             counts["named in the report"] += 1

@@ -15,9 +15,9 @@ from typing import Final
 
 from bench.load import dea_number, made_at
 from handlers.patients.keys import Person, patient_key
-from handlers.patients.names import sound_of, sounds_of
+from handlers.patients.names import encode_name_sounds, encode_sound
 from handlers.program.policy import Policy
-from handlers.reviews.treatments import course_of, join, with_reviews
+from handlers.reviews.treatments import apply_reviews, build_course, join_courses
 from messages.envelope import Envelope
 from store.contract import Store, Transaction, Value
 from store.dispensing import drugs
@@ -179,14 +179,15 @@ def _courses(today: date) -> Iterator[Sequence[Value]]:
                 PatientRecord(0, "", day, "", "", 0, "", 0, "", "", day, 22, "", 1)
                 for day in _days(pattern, doctor, today)
             ]
-            for course in join([course_of("", record, "II", policy) for record in records]):
-                yield pattern, doctor, *with_reviews(course, (), policy)[2:]
+            for course in join_courses([build_course("", record, "II", policy) for record in records]):
+                yield pattern, doctor, *apply_reviews(course, (), policy)[2:]
 
 
 def _person_row(no: int) -> Sequence[Value]:
     who = person(no)
     return (
-        no, no % _PATTERNS, patient_key(who), *who[:5], sounds_of(who.last_name, who.first_name), sound_of(who.last_name),
+        no, no % _PATTERNS, patient_key(who), *who[:5],
+        encode_name_sounds(who.last_name, who.first_name), encode_sound(who.last_name),
         _prescriber(no, 0) + _prescriber(no, 1), dea_number(no % _PHARMACIES), _DRUGS[no % len(_DRUGS)].ndc,
     )  # fmt: skip
 

@@ -11,12 +11,12 @@ from typing import Final
 from handlers.accounts.current_password import compare_unless_locked
 from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
 from handlers.context import AnyContext, PrepareContext
-from handlers.drugs.strengths import STRENGTHS, strengths_of
+from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles
-from handlers.history.indicators import indicators_in, rounded_mme
+from handlers.history.indicators import build_indicators, rounded_mme
 from handlers.outcomes import Refuse
-from handlers.patients.blocking_keys import Noticed, notice_in, number_clues, phone_of
-from handlers.patients.duplicates import Comparison, writes_of
+from handlers.patients.blocking_keys import BlockingKeyScan, hash_identity_numbers, read_phone, scan_for_blocking_keys
+from handlers.patients.duplicates import Comparison, plan_writes
 from handlers.patients.matches import Match
 from handlers.patients.matching import (
     _BIRTH_DATE,
@@ -24,23 +24,23 @@ from handlers.patients.matching import (
     LAST_NAME,
     POINTS_MIN,
     Names,
-    Wanted,
+    PatientQuery,
     _is_other_sex,
     _other_points,
     _points_of_names,
-    animal_points,
     birth_date_points,
+    score_animal,
 )
-from handlers.patients.model import is_other_middle_name
-from handlers.patients.namesakes import Entry, Traits, differing
-from handlers.patients.normalization import identity_in
+from handlers.patients.model import middle_names_conflict
+from handlers.patients.namesakes import ParsedRecord, Traits, select_distinct_records
+from handlers.patients.normalization import read_identity
 from handlers.patients.rekeying import _PAGE_RECORDS, Moves, _moves_in
 from handlers.patients.search import Search
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span as IndicatorsSpan
 from handlers.reviews.assessment import assess
-from handlers.reviews.clinical_alerts import switched_on
-from handlers.reviews.refills import with_refills
+from handlers.reviews.clinical_alerts import list_enabled_rules
+from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
 from handlers.rights.staff import check_administrator
@@ -90,14 +90,14 @@ def read_drugs(
             yield replace(product, ndc=ndc)
 
 
-async def notice(tx: Transaction, after: int, upto: int) -> Noticed:
+async def notice(tx: Transaction, after: int, upto: int) -> BlockingKeyScan:
     """Compare the records of some messages with all earlier ones."""
-    return await notice_in(tx, whole_messages(after, upto))
+    return await scan_for_blocking_keys(tx, whole_messages(after, upto))
 
 
 def in_sequence(supplies: Sequence[Supply], policy: Policy) -> list[Supply]:  # noqa: ARG001 - as in version 0.1.0
-    """Return the supplies with the days on which they are used, as ``with_refills`` does."""
-    return with_refills(supplies)
+    """Return the supplies with the days on which they are used, as ``adjust_for_refills`` does."""
+    return adjust_for_refills(supplies)
 
 
 async def check_may_decide(
@@ -124,12 +124,12 @@ def read_strengths(lines: Iterable[str], *, ndc_digits: int = NDC_DIGITS) -> dic
     Raises:
         Invalid: the header or a line is wrong. The error names the line and the column.
     """
-    return strengths_of(Table(lines, [STRENGTHS]), ndc_digits=ndc_digits)
+    return parse_strengths_table(Table(lines, [STRENGTHS]), ndc_digits=ndc_digits)
 
 
 def contradictions(one: Traits, other: Traits) -> set[str]:
     """Return the facts that cannot be those of one person."""
-    found = {"different middle names"} if is_other_middle_name(one.middle, other.middle) else set()
+    found = {"different middle names"} if middle_names_conflict(one.middle, other.middle) else set()
     if one.generation and other.generation and one.generation != other.generation:
         found.add("different suffixes")
     others = set(other.numbers) - set(one.numbers)
@@ -138,10 +138,10 @@ def contradictions(one: Traits, other: Traits) -> set[str]:
     return found
 
 
-def differ_in_birth_date(own: Iterable[Entry], others: Iterable[Entry]) -> bool:
+def differ_in_birth_date(own: Iterable[ParsedRecord], others: Iterable[ParsedRecord]) -> bool:
     """Tell whether two patients are probably one person, although a pharmacy has another birth date."""
-    theirs = differing(others)
-    pairs = [(one, other) for one in differing(own) for other in theirs]
+    theirs = select_distinct_records(others)
+    pairs = [(one, other) for one in select_distinct_records(own) for other in theirs]
     facts = {fact for one, other in pairs for fact in contradictions(one.traits, other.traits)}
     if "different suffixes" in facts:  # a child's record may have the number of the parent
         return False
@@ -149,16 +149,16 @@ def differ_in_birth_date(own: Iterable[Entry], others: Iterable[Entry]) -> bool:
     return any(
         _have_one_number(one, other) or (not may_be_relatives and _have_one_home(one, other))
         for one, other in pairs
-        if _names(identity_in(one.row, one.key)) == _names(identity_in(other.row, other.key))
+        if _names(read_identity(one.row, one.key)) == _names(read_identity(other.row, other.key))
     )
 
 
-def _have_one_number(one: Entry, other: Entry) -> bool:
-    return bool(number_clues(one, other.row["patient_born_on"]) & number_clues(other))
+def _have_one_number(one: ParsedRecord, other: ParsedRecord) -> bool:
+    return bool(hash_identity_numbers(one, other.row["patient_born_on"]) & hash_identity_numbers(other))
 
 
-def _have_one_home(one: Entry, other: Entry) -> bool:
-    home, its = ((phone_of(each), street_of(each.original("PAT12"))) for each in (one, other))
+def _have_one_home(one: ParsedRecord, other: ParsedRecord) -> bool:
+    home, its = ((read_phone(each), street_of(each.original("PAT12"))) for each in (one, other))
     return all(home) and home == its
 
 
@@ -169,10 +169,10 @@ _CLOSE_NAMES: Final = 16.0
 """The least number of points for both names if two persons have neither the street nor the ZIP code in common."""
 
 
-def may_be_related(wanted: Wanted, one: Identity) -> bool:
+def may_be_related(wanted: PatientQuery, one: Identity) -> bool:
     """Tell whether a written form fits, or has the birth date and the ZIP code or one similar name."""
     if wanted.born_on != one.born_on:
-        return animal_points(wanted, one) >= POINTS_MIN
+        return score_animal(wanted, one) >= POINTS_MIN
     return wanted.zip == one.zip or max(_points_of_names(wanted.names, one)) > 0
 
 
@@ -242,13 +242,15 @@ def indicators_of(
     supplies: Sequence[Supply], numbers: Mapping[RecordKey, int], policy: Policy, today: date
 ) -> Iterator[Indicator]:
     """Yield each time in which a threshold was reached until today: the latest first."""
-    used, span = with_refills(supplies), IndicatorsSpan(date.min, today)
-    return iter(indicators_in([assess(rule, used, span, policy) for rule in switched_on(policy)], numbers, policy))
+    used, span = adjust_for_refills(supplies), IndicatorsSpan(date.min, today)
+    return iter(
+        build_indicators([assess(rule, used, span, policy) for rule in list_enabled_rules(policy)], numbers, policy)
+    )
 
 
 async def write_comparison(tx: Transaction, result: Comparison, *, now: datetime) -> None:
     """Store the proposals, and what was compared."""
-    for unit in writes_of(result, now=now):
+    for unit in plan_writes(result, now=now):
         await unit(tx)
 
 

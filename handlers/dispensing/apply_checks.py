@@ -13,8 +13,14 @@ from dataclasses import dataclass, replace
 from functools import cache, cached_property
 
 from handlers.dispensing.json_records import LIST_VERSION
-from handlers.dispensing.parsing import Detail, ReadSubmission, Run
-from handlers.dispensing.register_checks import OUTDATED, REPORTED_TWICE, UNKNOWN_VOIDED, RegisterChecks, Source
+from handlers.dispensing.parsing import Detail, ParsedSubmission, Run
+from handlers.dispensing.register_checks import (
+    OUTDATED,
+    REPORTED_TWICE,
+    UNKNOWN_VOIDED,
+    PharmacyRegistration,
+    RegisterChecks,
+)
 from messages.asap.report import FileReport
 from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, printable
 from messages.record_layout import with_json_names
@@ -38,7 +44,9 @@ class CheckedSubmission:
     Nothing is stored of the pharmacies in ``barred``. Storing the records can find more faults (the ``note_`` methods).
     """
 
-    def __init__(self, read: ReadSubmission, register_checks: RegisterChecks, sources: Sequence[Source]) -> None:
+    def __init__(
+        self, read: ParsedSubmission, register_checks: RegisterChecks, sources: Sequence[PharmacyRegistration]
+    ) -> None:
         self._read = read
         self._register_checks = register_checks
         self._sources = sources  # The register's entry for each pharmacy.

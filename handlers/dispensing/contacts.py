@@ -10,10 +10,10 @@ import json
 from collections.abc import Collection, Mapping
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
-from handlers.dispensing.form_files import refuse_unless_whole
-from handlers.dispensing.parsing import ReadSubmission, check_rules, read_file
-from handlers.dispensing.reports import number_of
-from handlers.dispensing.submissions import store_submission, unknown_dispenser
+from handlers.dispensing.form_files import refuse_unless_all_apply
+from handlers.dispensing.parsing import ParsedSubmission, check_rules, read_file
+from handlers.dispensing.reports import get_pharmacy_number
+from handlers.dispensing.submissions import defer_until_registered, store_submission
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from messages.asap.report import FileReport, PharmacyCounts
@@ -28,14 +28,14 @@ from store.dispensing.dispensers import Dispenser
 _NUMBER_FIELDS = ("PHA01", "PHA02", "PHA03")  # The ASAP fields of the NPI, NCPDP and DEA numbers.
 
 
-def prepare_file_uploaded(message: DispensationFileUploaded, context: PrepareContext) -> ReadSubmission:
+def prepare_file_uploaded(message: DispensationFileUploaded, context: PrepareContext) -> ParsedSubmission:
     """Read and check the file before any lock is taken."""
     policy = context.programme.policy
     return read_file(message.content, context.received_at, policy, is_made_now=bool(message.is_from_form))
 
 
 @handles(DispensationFileUploaded, prepare=prepare_file_uploaded)
-async def file_uploaded(context: HandlerContext[DispensationFileUploaded, ReadSubmission]) -> Done:
+async def file_uploaded(context: HandlerContext[DispensationFileUploaded, ParsedSubmission]) -> Done:
     """Store a file like any other, unless it would touch a pharmacy that is not the contact's.
 
     No setting softens this check, and a file that fails it leaves no trace in another pharmacy's lists.
@@ -52,7 +52,7 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, ReadSu
     numbers |= await _find_voided_pharmacies(context, read, contact)
     _refuse_other_pharmacies(numbers, own_pharmacies, "content")
     if message.is_from_form:
-        await refuse_unless_whole(context, read, file_name=message.file_name or "", contact=contact)
+        await refuse_unless_all_apply(context, read, file_name=message.file_name or "", contact=contact)
     return await store_submission(
         context, read, file_name=message.file_name or "", body_bytes=len(message.content), contact=contact
     )
@@ -67,7 +67,7 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
         _refuse_other_pharmacies({message.dispenser}, await _load_own_pharmacies(context, contact), "dispenser")
     registered = await dispensers.get(context.tx, message.dispenser)
     if registered is None:
-        raise unknown_dispenser(message.dispenser)
+        raise defer_until_registered(message.dispenser)
     if message.to_on > context.received_on:
         raise Refuse("in_the_future", "The last day must be today or earlier.", field="to_on")
     if message.is_from_form:
@@ -100,17 +100,19 @@ def _refuse_other_pharmacies(numbers: Collection[str], own: Mapping[str, Dispens
         raise Refuse("not_your_pharmacy", text, field=field)
 
 
-async def _find_voided_pharmacies(context: AnyContext, read: ReadSubmission, contact: str) -> set[str]:
+async def _find_voided_pharmacies(context: AnyContext, read: ParsedSubmission, contact: str) -> set[str]:
     """Return the pharmacies of the transaction that a file withdraws as a whole. Their contact may have changed since."""
     if read.report.form != "void":
         return set()
     earlier = await submissions.find_processed(context.tx, context.envelope.sender, read.control_number, contact)
     if earlier is None:
         return set()
-    return {number_of(pharmacy) for pharmacy in json.loads(earlier.report)["pharmacies"]}
+    return {get_pharmacy_number(pharmacy) for pharmacy in json.loads(earlier.report)["pharmacies"]}
 
 
-def _build_zero_submission(context: HandlerContext[DispensationZeroReported], registered: Dispenser) -> ReadSubmission:
+def _build_zero_submission(
+    context: HandlerContext[DispensationZeroReported], registered: Dispenser
+) -> ParsedSubmission:
     """Return a zero report as a file's reader would. The same days give the same number, so a repetition changes nothing."""
     first = context.message.from_on
     last = context.message.to_on
@@ -127,7 +129,7 @@ def _build_zero_submission(context: HandlerContext[DispensationZeroReported], re
         faults=(),
         is_valid=True,
     )
-    return ReadSubmission(
+    return ParsedSubmission(
         report=FileReport(None, None, "zero_report", (counts,), faults=(), faults_total=0, zero_reports=1),
         control_number=control_number,
         created_at=as_text(context.received_at),

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
-from handlers.dispensing.deadlines import cover_due_on, covered_with, due_on
+from handlers.dispensing.deadlines import compute_next_deadline, due_on, extend_coverage
 from handlers.program.policy import Policy
 from store.dispensing.dispensers import Kind, Period
 
@@ -126,8 +126,8 @@ def _find_span(duty: Duty, reported: ReportedDays, first_day: date) -> Period | 
 def _is_on_time(duty: Duty, covered_to: date, today: date) -> bool:
     """Return whether the dispenser is not overdue on a day."""
     excused = [(begins_on, min(ends_on, today)) for begins_on, ends_on in duty.excused]
-    reached = covered_with(duty.kind, covered_to, excused, duty.policy)
-    return cover_due_on(duty.kind, reached, duty.policy) >= today
+    reached = extend_coverage(duty.kind, covered_to, excused, duty.policy)
+    return compute_next_deadline(duty.kind, reached, duty.policy) >= today
 
 
 def _find_deadline(duty: Duty, owed: Period) -> date:

@@ -35,7 +35,7 @@ def due_on(kind: DispenserKind, dispensed_on: date, policy: Policy) -> date:
     return next_business_day(dispensed_on, policy)
 
 
-def covered_with(kind: DispenserKind, covered_to: date, periods: Iterable[Period], policy: Policy) -> date:
+def extend_coverage(kind: DispenserKind, covered_to: date, periods: Iterable[Period], policy: Policy) -> date:
     """Return up to which day everything is covered when these periods are (rule 42).
 
     A period covers its own days only, so it counts if there is no gap before it. Days that are no business days are no gap.
@@ -48,14 +48,14 @@ def covered_with(kind: DispenserKind, covered_to: date, periods: Iterable[Period
     return covered_to
 
 
-def owed_after(covered_to: date, today: date, policy: Policy) -> date:
+def clamp_to_program_start(covered_to: date, today: date, policy: Policy) -> date:
     """Return the day after which a dispenser must report. Once duties have begun, no day before the first one is missing."""
     if covered_to < policy.first_day <= today:
         return policy.first_day - timedelta(days=1)
     return covered_to
 
 
-def cover_due_on(kind: DispenserKind, covered_to: date, policy: Policy) -> date:
+def compute_next_deadline(kind: DispenserKind, covered_to: date, policy: Policy) -> date:
     """Return by when a dispenser that has reported up to a day must report again (rules 41, 42).
 
     A pharmacy's first day without a report is due on the business day after it. For a veterinarian ``covered_to`` is the day of
@@ -66,10 +66,10 @@ def cover_due_on(kind: DispenserKind, covered_to: date, policy: Policy) -> date:
     return next_business_day(covered_to + timedelta(days=1), policy)
 
 
-def overdue_cover(kind: DispenserKind, today: date, policy: Policy) -> date:
+def compute_overdue_cutoff(kind: DispenserKind, today: date, policy: Policy) -> date:
     """Return the latest ``covered_to`` with which a dispenser of this kind is overdue today."""
     covered_to = today - timedelta(days=1)
-    while cover_due_on(kind, covered_to, policy) >= today:
+    while compute_next_deadline(kind, covered_to, policy) >= today:
         covered_to -= timedelta(days=1)
     return covered_to
 
@@ -81,12 +81,12 @@ def business_days_overdue(due: date, today: date, policy: Policy, exempt: Sequen
     return sum(not any(begins <= day <= ends for begins, ends in exempt) for day in business_days)
 
 
-def report_of(known: Dispenser, *, made_on: date, last_on: str, today: date) -> Report:
+def build_report(dispenser: Dispenser, *, made_on: date, last_on: str, today: date) -> Report:
     """Return up to which day a dispenser has reported with one submission."""
-    if known.kind == "veterinarian":
-        return Report(known.dispenser, made_on.isoformat(), today.isoformat())
+    if dispenser.kind == "veterinarian":
+        return Report(dispenser.dispenser, made_on.isoformat(), today.isoformat())
     day_before = (made_on - timedelta(days=1)).isoformat()
-    return Report(known.dispenser, max(day_before, last_on), today.isoformat())
+    return Report(dispenser.dispenser, max(day_before, last_on), today.isoformat())
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,9 +119,9 @@ async def overdue(
     """
     processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
     for kind in get_args(DispenserKind):
-        cover = overdue_cover(kind, today, policy)
+        cover = compute_overdue_cutoff(kind, today, policy)
         async for page in dispensers.overdue(tx, kind, covered_to=cover):
-            results = (overdue_of(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
+            results = (check_overdue(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
             yield [result for result in results if result is not None]
 
 
@@ -141,40 +141,42 @@ def next_report(dispenser: OverdueDispenser, today: date, policy: Policy) -> tup
     if today < policy.first_day or any(ends >= today for _, ends in exempt):
         return None
     periods = [*dispenser.zero_periods, *exempt]
-    covered_to = covered_with(dispenser.kind, owed_after(dispenser.covered_to, today, policy), periods, policy)
+    covered_to = extend_coverage(
+        dispenser.kind, clamp_to_program_start(dispenser.covered_to, today, policy), periods, policy
+    )
     if dispenser.closed_on is not None and dispenser.closed_on <= covered_to:
         return None
-    return covered_to + timedelta(days=1), cover_due_on(dispenser.kind, covered_to, policy)
+    return covered_to + timedelta(days=1), compute_next_deadline(dispenser.kind, covered_to, policy)
 
 
-def overdue_of(
-    one: OverdueDispenser, today: date, policy: Policy, *, processed_before: date | None = None
+def check_overdue(
+    dispenser: OverdueDispenser, today: date, policy: Policy, *, processed_before: date | None = None
 ) -> Overdue | None:
     """Return what a dispenser should have reported by now, or None.
 
     A deadline on or after ``processed_before`` does not count as missed, because the submission may be waiting here.
     """
-    owed = next_report(one, today, policy)
+    owed = next_report(dispenser, today, policy)
     if owed is None:
         return None
     missing_from, deadline = owed
     if deadline >= (processed_before or today):
         return None
     return Overdue(
-        dispenser=one.dispenser,
-        name=one.name,
-        dea=one.dea,
-        npi=one.npi,
-        ncpdp=one.ncpdp,
-        contact_email=one.contact_email,
-        contact_phone=one.contact_phone,
+        dispenser=dispenser.dispenser,
+        name=dispenser.name,
+        dea=dispenser.dea,
+        npi=dispenser.npi,
+        ncpdp=dispenser.ncpdp,
+        contact_email=dispenser.contact_email,
+        contact_phone=dispenser.contact_phone,
         missing_from=missing_from,
         due_on=deadline,
-        business_days=business_days_overdue(deadline, today, policy, one.exemptions),
+        business_days=business_days_overdue(deadline, today, policy, dispenser.exemptions),
     )
 
 
-async def listed_to_administrators(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
+async def list_escalated_dispensers(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
     """Yield the dispensers that are still overdue after the last e-mail, for the administrators' daily e-mail (rule 42)."""
     last_reminder_day = max(policy.overdue_notice_days)
     async for page in overdue(tx, today, policy):

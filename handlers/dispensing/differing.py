@@ -18,7 +18,7 @@ from store.dispensing.repeats import StoredFill
 _SLICE_ROWS = 5000  # bounds the memory for a large file of duplicates
 
 
-async def differing(tx: Transaction, contents: Sequence[Content]) -> Mapping[Content, Finding]:
+async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]) -> Mapping[Content, Finding]:
     """Return those of these new records that differ from the stored one. Call it after storing, if any was a duplicate.
 
     A record that was revised or reported anew since is rightly different.

@@ -12,7 +12,7 @@ from datetime import date, timedelta
 from functools import partial
 
 from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, rows_of
-from handlers.dispensing.deadlines import Overdue, listed_to_administrators
+from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.program.dates import counted, day_text, describe_periods
@@ -47,7 +47,7 @@ async def _records_kept_out(context: DigestContext) -> Rows:
 async def dispensers_overdue(context: DigestContext) -> Rows:
     """Return who has reported nothing since the last e-mail about it (rule 42)."""
     return await rows_of(
-        listed_to_administrators(context.tx, context.today, context.policy), partial(_describe_overdue, context)
+        list_escalated_dispensers(context.tx, context.today, context.policy), partial(_describe_overdue, context)
     )
 
 

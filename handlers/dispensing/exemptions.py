@@ -44,7 +44,7 @@ FACILITY_OF_TYPE: Mapping[str, Facility] = MappingProxyType(
 """PHA14 of ASAP 5.0: long-term care pharmacy, hospital pharmacy, opioid treatment programme."""
 
 
-def exemption_of(
+def find_exemption(
     facility: Facility, *, patient_location: str, treatment_type: str, days_supply: int, policy: Policy
 ) -> Exemption | None:
     """Return why this record need not have been reported, or None."""

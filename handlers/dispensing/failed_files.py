@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.dispensing.parsing import ReadSubmission
+from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import load_register_checks
 from handlers.dispensing.salvage import SalvagedFile
 from messages.message import normalise_address
@@ -60,7 +60,7 @@ class _FailedPart:
         return self.dispenser.numbers if self.dispenser else ("",)
 
 
-async def open_failed_file(context: AnyContext, read: ReadSubmission, contact: str) -> None:
+async def open_failed_file(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
     """Open an error for each pharmacy in a failed file. If the file has failed before, it replaces that attempt."""
     salvaged = read.salvaged
     if salvaged is None or salvaged.is_test:
@@ -97,7 +97,7 @@ async def close_replaced_files(
             await failed_files.set_awaited(context.tx, failed_file, awaited)
 
 
-async def close_damaged_copies(context: AnyContext, read: ReadSubmission, contact: str) -> None:
+async def close_damaged_copies(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
     """Close the errors of failed copies of an accepted file, now that an intact copy has come again."""
     for failed_file in await _load_under_number(context, read, contact):
         if not _reused_number(failed_file):
@@ -141,7 +141,7 @@ def _has_number(failed_file: FailedFile, sender: str, contact: str, transaction_
 
 
 async def _split_by_pharmacy(
-    context: AnyContext, read: ReadSubmission, salvaged: SalvagedFile, contact: str
+    context: AnyContext, read: ParsedSubmission, salvaged: SalvagedFile, contact: str
 ) -> list[_FailedPart]:
     """Return a part for each pharmacy for which the sender may report, and one for the rest of the file, if any."""
     numbers = {number for pharmacy in salvaged.pharmacies for number in pharmacy.numbers if number}
@@ -170,14 +170,14 @@ async def _name_pharmacies(context: AnyContext, parts: Sequence[_FailedPart]) ->
     await submissions.name_pharmacies(context.tx, named, is_alone=len(parts) == 1, seq=context.seq)
 
 
-async def _load_under_number(context: AnyContext, read: ReadSubmission, contact: str) -> Sequence[FailedFile]:
+async def _load_under_number(context: AnyContext, read: ParsedSubmission, contact: str) -> Sequence[FailedFile]:
     if not read.control_number:
         return ()
     return await failed_files.load_open_under_number(context.tx, context.envelope.sender, read.control_number, contact)
 
 
 def _is_earlier_attempt(
-    error: FailedFile, context: AnyContext, read: ReadSubmission, parts: Sequence[_FailedPart], contact: str
+    error: FailedFile, context: AnyContext, read: ParsedSubmission, parts: Sequence[_FailedPart], contact: str
 ) -> bool:
     """Return whether an open error is about the file that has just failed: the same bytes, records or transaction."""
     assert read.salvaged is not None
@@ -193,7 +193,7 @@ def _is_earlier_attempt(
     return _has_number(error, context.envelope.sender, contact, read.control_number)
 
 
-async def _has_arrived_before(context: AnyContext, read: ReadSubmission, part: _FailedPart) -> bool:
+async def _has_arrived_before(context: AnyContext, read: ParsedSubmission, part: _FailedPart) -> bool:
     """Return whether submissions that were created later have already delivered all readable records."""
     if part.dispenser is None or not part.records:
         return False
@@ -210,7 +210,7 @@ async def _has_arrived_before(context: AnyContext, read: ReadSubmission, part: _
 
 async def _open_error(
     context: AnyContext,
-    read: ReadSubmission,
+    read: ParsedSubmission,
     salvaged: SalvagedFile,
     part: _FailedPart,
     replaced: Collection[FailedFile],

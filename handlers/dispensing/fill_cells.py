@@ -21,7 +21,7 @@ _KEY_COLUMNS: Final = ("prescription_number", "filled_on", "fill_number", "quant
 _READER: Final = FillRows()
 
 
-def cells_of(row: Row, registrant: Registrant | None) -> list[str]:
+def build_cells(row: Row, registrant: Registrant | None) -> list[str]:
     """Return the cells of a fill in the order of ``COLUMNS``.
 
     The row has the six columns that identify a record, and ``state``, ``marks`` and ``original``.

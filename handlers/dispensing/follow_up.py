@@ -11,8 +11,8 @@ from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.coverage import ReportedDays
 from handlers.dispensing.failed_files import Arrival, close_replaced_files, open_failed_file
 from handlers.dispensing.gaps import DispenserSubmission, record_coverage
-from handlers.dispensing.parsing import ReadSubmission
-from handlers.dispensing.register_checks import Source
+from handlers.dispensing.parsing import ParsedSubmission
+from handlers.dispensing.register_checks import PharmacyRegistration
 from messages.dispensation import DispensationFileUploaded
 from store.contract import as_moment
 from store.dispensing import submissions
@@ -21,7 +21,7 @@ from store.dispensing.submissions import EarlierSubmission, OpenError
 
 
 async def update_deadlines(
-    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission
+    context: AnyContext, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], checked: CheckedSubmission
 ) -> None:
     """Record which days each pharmacy has reported now. Failed files, tests and voids of a transaction cover none."""
     if read.report.form not in ("records", "zero_report"):
@@ -53,7 +53,9 @@ async def update_deadlines(
     await record_coverage(reported_by_dispenser)
 
 
-def _group_blocks_by_dispenser(read: ReadSubmission, sources: Sequence[Source]) -> dict[Dispenser, list[int]]:
+def _group_blocks_by_dispenser(
+    read: ParsedSubmission, sources: Sequence[PharmacyRegistration]
+) -> dict[Dispenser, list[int]]:
     """Return the places of each registered dispenser in the submission, without those of other senders (rule 61)."""
     places = defaultdict(list)
     for place, source in enumerate(sources):
@@ -65,8 +67,8 @@ def _group_blocks_by_dispenser(read: ReadSubmission, sources: Sequence[Source]) 
 
 async def update_open_errors(
     context: AnyContext,
-    read: ReadSubmission,
-    sources: Sequence[Source],
+    read: ParsedSubmission,
+    sources: Sequence[PharmacyRegistration],
     checked: CheckedSubmission,
     *,
     contact: str,
@@ -102,7 +104,7 @@ async def update_open_errors(
     )
 
 
-def _is_damaged_copy(read: ReadSubmission, earlier: EarlierSubmission | None) -> bool:
+def _is_damaged_copy(read: ParsedSubmission, earlier: EarlierSubmission | None) -> bool:
     """Return whether a file with a broken structure has the number and creation time of one that took effect."""
     if earlier is None or not earlier.is_used or read.report.form != "failed":
         return False
@@ -111,7 +113,7 @@ def _is_damaged_copy(read: ReadSubmission, earlier: EarlierSubmission | None) ->
 
 
 def _list_arrivals(
-    sender: str, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission
+    sender: str, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], checked: CheckedSubmission
 ) -> list[Arrival]:
     """Return what the submission delivers for each pharmacy for which the sender may report."""
     rejected_records: dict[str, set[tuple[str, str]]] = defaultdict(set)

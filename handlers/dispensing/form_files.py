@@ -12,9 +12,9 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.apply_checks import CheckedSubmission
-from handlers.dispensing.parsing import ReadSubmission
-from handlers.dispensing.register_checks import UNKNOWN_REVISED, UNKNOWN_VOIDED, checks_and_sources
-from handlers.dispensing.reports import mail_reports, result_of
+from handlers.dispensing.parsing import ParsedSubmission
+from handlers.dispensing.register_checks import UNKNOWN_REVISED, UNKNOWN_VOIDED, load_checks_and_registrations
+from handlers.dispensing.reports import build_result, mail_reports
 from handlers.outcomes import Refuse
 from messages.asap.validation_errors import Finding, Ledger, printable
 from store.contract import Transaction
@@ -25,7 +25,7 @@ _PORTAL_WAIT: Final = timedelta(seconds=10)
 """A portal waits a little longer for the answer. After that, only an e-mail reaches the person."""
 
 
-async def refuse_unless_whole(context: AnyContext, read: ReadSubmission, *, file_name: str, contact: str) -> None:
+async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *, file_name: str, contact: str) -> None:
     """Refuse the file unless each of its records can do what its status says.
 
     The person still has the form, so a refusal leaves no submission and no open error.
@@ -38,7 +38,7 @@ async def refuse_unless_whole(context: AnyContext, read: ReadSubmission, *, file
     failed_report = replace(read.report, form="failed", faults=ledger.listed, faults_total=ledger.total)
     failed = replace(read, report=failed_report)
     products = {product for run in read.runs for content in run.contents for product in content.products}
-    register_checks, sources = await checks_and_sources(context, read.pharmacies, products)
+    register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
     dry_run = CheckedSubmission(failed, register_checks, sources)
     has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
     if read.runs and not ledger.failed and not has_rejected_records:
@@ -50,18 +50,18 @@ async def refuse_unless_whole(context: AnyContext, read: ReadSubmission, *, file
         await mail_reports(context, failed, dry_run, (), sources=sources, file_name=file_name, contact=contact)
     # ``is_kept`` commits the handler's writes despite the refusal, so that the email is sent.
     raise Refuse(
-        "file_failed", dry_run.report.text, is_kept=portal_stopped_waiting, result=result_of(dry_run.report, ())
+        "file_failed", dry_run.report.text, is_kept=portal_stopped_waiting, result=build_result(dry_run.report, ())
     )
 
 
-async def _may_close_errors(context: AnyContext, read: ReadSubmission) -> bool:
+async def _may_close_errors(context: AnyContext, read: ParsedSubmission) -> bool:
     """Return whether the file has only voids, which may be meant for open errors. Those name no stored record."""
     numbers = {pharmacy.dispenser for pharmacy in read.pharmacies}
     has_only_voids = bool(read.runs) and all(run.status == "void" for run in read.runs)
     return has_only_voids and await submissions.has_open_errors(context.tx, numbers, [context.envelope.sender])
 
 
-async def _note_conflicts(tx: Transaction, read: ReadSubmission, ledger: Ledger) -> None:
+async def _note_conflicts(tx: Transaction, read: ParsedSubmission, ledger: Ledger) -> None:
     """Fail the file for each new record that is stored already, and for each revision or void of one that is not."""
     keys = {content.identity for run in read.runs for content in run.contents}
     versions = await dispensations.last_versions(tx, keys)

@@ -10,7 +10,7 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.coverage import Duty, ReportedDays, advance, fill_gap, list_owed_periods
-from handlers.dispensing.deadlines import cover_due_on, covered_with, owed_after
+from handlers.dispensing.deadlines import clamp_to_program_start, compute_next_deadline, extend_coverage
 from store.dispensing import dispensers, reporting_gaps
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period, Report
 from store.dispensing.reporting_gaps import Gap
@@ -60,7 +60,9 @@ def _needs_history(submission: DispenserSubmission) -> bool:
     reported = submission.reported
     if reported.zero_periods:
         return True
-    deadline = cover_due_on(dispenser.kind, date.fromisoformat(dispenser.covered_to), submission.context.policy)
+    deadline = compute_next_deadline(
+        dispenser.kind, date.fromisoformat(dispenser.covered_to), submission.context.policy
+    )
     return deadline < max([reported.made_on, *reported.dispensed_on])
 
 
@@ -70,7 +72,7 @@ async def _apply_submissions(submissions: Sequence[DispenserSubmission], history
     first_context = submissions[0].context
     policy = first_context.policy
     duty = Duty(dispenser.kind, policy, _list_excused_periods(history))
-    covered_to = owed_after(date.fromisoformat(dispenser.covered_to), first_context.today, policy)
+    covered_to = clamp_to_program_start(date.fromisoformat(dispenser.covered_to), first_context.today, policy)
     has_gaps = dispenser.has_gaps
 
     for submission in submissions:
@@ -83,7 +85,7 @@ async def _apply_submissions(submissions: Sequence[DispenserSubmission], history
             has_gaps = True
 
     if history is not None:
-        covered_to = covered_with(dispenser.kind, covered_to, history.zero_periods, policy)
+        covered_to = extend_coverage(dispenser.kind, covered_to, history.zero_periods, policy)
     received_on = max(submission.context.received_on for submission in submissions)
     return Report(dispenser.numbers[0], covered_to.isoformat(), received_on.isoformat())
 

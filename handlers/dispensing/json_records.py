@@ -15,7 +15,14 @@ from operator import itemgetter
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
-from handlers.dispensing.parsing import Detail, ReadSubmission, check_rules, open_error, patients_in, runs_of
+from handlers.dispensing.parsing import (
+    Detail,
+    ParsedSubmission,
+    build_open_error,
+    check_rules,
+    collect_patients,
+    group_into_runs,
+)
 from handlers.program.policy import Policy
 from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
@@ -71,7 +78,7 @@ _is_padded = padding(_SEPARATOR).search
 _Record = TypeVar("_Record", bound=Record)
 
 
-def plain_record(record: _Record) -> _Record:
+def normalize_record(record: _Record) -> _Record:
     """Return the record with normalized texts. Most records need no change, and then the same object is returned."""
     is_plain = (
         _has_clean_texts(record)
@@ -100,7 +107,7 @@ def _is_normalized(model: type[Dispenser | Prescriber], values: tuple[Any, ...])
 
 
 class RecordChecks:
-    """Check the records of one day, and return the content to store. They come from ``plain_record``."""
+    """Check the records of one day, and return the content to store. They come from ``normalize_record``."""
 
     def __init__(self, rules: CheckRules) -> None:
         dates = Memo(iso_date)
@@ -114,7 +121,7 @@ class RecordChecks:
     def findings(self, record: Record, content: Content, *, is_as_sent: bool = False) -> Sequence[Finding]:
         """Return the findings of a record, without those of its dispenser.
 
-        ``is_as_sent`` says that ``plain_record`` returned the same object, and so has found its texts clean.
+        ``is_as_sent`` says that ``normalize_record`` returned the same object, and so has found its texts clean.
         """
         is_good = (is_as_sent or _has_clean_texts(record)) and self._passes_quick_test(record, content)
         return NO_FINDINGS if is_good else self._check_each_field(record)
@@ -185,7 +192,7 @@ class RecordChecks:
     def content(self, record: Record, original: str, *, said_at: str) -> Content:
         """Return what is kept of a record; with its text as it was sent (rule 50)."""
         patient = record.patient
-        dea, npi, ncpdp = numbers_of(record.dispenser)
+        dea, npi, ncpdp = get_dispenser_numbers(record.dispenser)
         # The arguments are positional because this runs for every record, and keywords are slower.
         return Content(
             dea or npi or ncpdp,
@@ -217,7 +224,7 @@ class RecordChecks:
         )
 
 
-def numbers_of(dispenser: Dispenser) -> tuple[str, str, str]:
+def get_dispenser_numbers(dispenser: Dispenser) -> tuple[str, str, str]:
     """Return the DEA, NPI and NCPDP number of a dispenser, as in a file (rule 48)."""
     return _normalize_numbers(dispenser.dea or "", dispenser.npi or "", dispenser.ncpdp or "")
 
@@ -249,7 +256,7 @@ def _check_dispenser(values: tuple[object, ...]) -> Sequence[Finding]:
     return _undated_checks.pharmacy(to_segment("PHA", fields, Dispenser))
 
 
-def particulars_of(dispenser: Dispenser) -> Registrant:
+def get_registrant(dispenser: Dispenser) -> Registrant:
     """Return how to reach a record's dispenser."""
     return _build_registrant(_dispenser_values(vars(dispenser)))
 
@@ -286,7 +293,7 @@ class _ListReader:
         """Collect a valid record. For an invalid one, collect the values by which its correction is recognized."""
         original = record.model_dump_json(exclude_none=True)
         as_sent = record
-        record = plain_record(as_sent)
+        record = normalize_record(as_sent)
         pharmacy = self._get_or_add_pharmacy(record.dispenser, line)
         self.digest.add_record(original)
         content = self._checks.content(record, original, said_at=self._created_at)
@@ -308,7 +315,7 @@ class _ListReader:
         tally.total += 1
         if not pharmacy.is_valid or any(fault.severity == "error" for fault in faults):
             tally.with_errors += 1
-            self.errors.append(open_error(content, (*faults, *pharmacy.faults)))
+            self.errors.append(build_open_error(content, (*faults, *pharmacy.faults)))
             return
         if faults:
             tally.with_warnings += 1
@@ -331,7 +338,7 @@ class _ListReader:
         return self.pharmacies[values]
 
 
-def read_list(message: DispensationRecordsSubmitted, now: datetime, policy: Policy) -> ReadSubmission:
+def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, policy: Policy) -> ParsedSubmission:
     """Check a list of records like a file. Records with errors are reported, and left out of those to store."""
     rules = check_rules(policy, policy.local_date(now))
     created_at = as_text(min(message.created_at or now, now))
@@ -347,8 +354,8 @@ def read_list(message: DispensationRecordsSubmitted, now: datetime, policy: Poli
         faults=reader.ledger.listed,
         faults_total=reader.ledger.total,
     )
-    runs = runs_of(reader.valid_records)
-    return ReadSubmission(
+    runs = group_into_runs(reader.valid_records)
+    return ParsedSubmission(
         report=report,
         control_number=message.transaction,
         created_at=created_at,
@@ -358,6 +365,6 @@ def read_list(message: DispensationRecordsSubmitted, now: datetime, policy: Poli
         zero_reports=(),
         runs=runs,
         errors=tuple(reader.errors),
-        patients=patients_in(runs),
+        patients=collect_patients(runs),
         made_at=message.created_at,
     )

@@ -62,7 +62,7 @@ class Run:
 
 
 @dataclass(frozen=True, slots=True)
-class ReadSubmission:
+class ParsedSubmission:
     """A submission, read and checked; nothing of it is stored yet.
 
     ``created_at`` is when its transaction was made (rule 49). ``content_digest`` recognises equal content (check F11).
@@ -111,7 +111,7 @@ def file_rules(policy: Policy, now: datetime) -> CheckRules:
     return replace(check_rules(policy, local_now.date()), now=local_now)
 
 
-def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool = False) -> ReadSubmission:
+def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool = False) -> ParsedSubmission:
     """Read a file with the programme's checks; records with errors are left out of the runs.
 
     With ``is_made_now``, the time in its header does not count.
@@ -128,10 +128,10 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
                 collector.add(record)
             else:
                 faults = (*record.faults, *reading.pharmacies[record.pharmacy].faults)
-                errors.append(open_error(record, faults))
+                errors.append(build_open_error(record, faults))
     report = reading.report()
     is_test = reading.header is not None and reading.header.is_test
-    return ReadSubmission(
+    return ParsedSubmission(
         report=report,
         control_number=reading.header.control_number if reading.header else "",
         created_at=created_at,
@@ -141,28 +141,28 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
         zero_reports=tuple(zero for zero in reading.zero_reports if zero.is_valid and report.form != "test"),
         runs=tuple(collector.runs),
         errors=tuple(errors),
-        patients=patients_in(collector.runs),
+        patients=collect_patients(collector.runs),
         made_at=made_at,
         salvaged=salvage_file(body, rules, is_test=is_test) if reading.failed else None,
     )
 
 
-def patients_in(runs: Iterable[Run]) -> Packed:
+def collect_patients(runs: Iterable[Run]) -> Packed:
     """Return the patients of the new and revised records, for the phonetic search index."""
     return patients_by_sound(run.contents for run in runs if run.status != "void")
 
 
-def runs_of(kept: Iterable[tuple[int, Status, Content, int, Detail]]) -> tuple[Run, ...]:
+def group_into_runs(records: Iterable[tuple[int, Status, Content, int, Detail]]) -> tuple[Run, ...]:
     """Group neighbouring records of one pharmacy and one status."""
     pharmacy_and_status = itemgetter(0, 1)
     runs = []
-    for (pharmacy, status), group in groupby(kept, key=pharmacy_and_status):
+    for (pharmacy, status), group in groupby(records, key=pharmacy_and_status):
         _, _, contents, lines, details = zip(*group, strict=True)
         runs.append(Run(pharmacy, status, contents, lines, details))
     return tuple(runs)
 
 
-def runs_in(records: Iterable[Record], *, received_on: str, created_at: str) -> Sequence[Run]:
+def collect_runs(records: Iterable[Record], *, received_on: str, created_at: str) -> Sequence[Run]:
     """Return the records of a file in runs, whatever their faults."""
     collector = _RunCollector(received_on, created_at)
     for record in records:
@@ -235,7 +235,7 @@ class _RunCollector:
         return Content._make(values)
 
 
-def open_error(record: Content | Record, faults: Sequence[Fault]) -> OpenError:
+def build_open_error(record: Content | Record, faults: Sequence[Fault]) -> OpenError:
     """Return what a later record must match to correct this one. A field with an error matches any value."""
     errors = [fault for fault in faults if fault.severity == "error"]
     invalid_fields = {fault.field for fault in errors}

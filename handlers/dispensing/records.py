@@ -17,16 +17,16 @@ from pydantic import JsonValue
 
 from handlers.context import HandlerContext
 from handlers.dispensing.coverage import ReportedDays
-from handlers.dispensing.differing import differing
+from handlers.dispensing.differing import find_differing_duplicates
 from handlers.dispensing.failed_files import Arrival, close_replaced_files
 from handlers.dispensing.gaps import DispenserSubmission, record_coverage
 from handlers.dispensing.json_records import (
     RecordChecks,
     dispensed_on,
     dispenser_findings,
-    numbers_of,
-    particulars_of,
-    plain_record,
+    get_dispenser_numbers,
+    get_registrant,
+    normalize_record,
 )
 from handlers.dispensing.parsing import Detail, check_rules
 from handlers.dispensing.register_checks import (
@@ -34,12 +34,12 @@ from handlers.dispensing.register_checks import (
     REPORTED_TWICE,
     UNKNOWN_VOIDED,
     RegisterChecks,
+    get_unknown_revision_finding,
     load_register_checks,
-    stores_unknown,
-    unknown_revised,
+    stores_unknown_revisions,
 )
 from handlers.dispensing.revised_quantities import find_revised_quantities
-from handlers.dispensing.submissions import unknown_dispenser
+from handlers.dispensing.submissions import defer_until_registered
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import handles
 from messages.asap.severities import CheckRules
@@ -61,7 +61,7 @@ RecordContext = HandlerContext[DispensationRecordSubmitted]
 @handles(DispensationRecordSubmitted, bulk=True)
 async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcome]:
     """Store, revise or void each record, or refuse it with the id of its check (rules 45 to 49)."""
-    records = [plain_record(context.message) for context in contexts]
+    records = [normalize_record(context.message) for context in contexts]
     batch = await _Batch.open(contexts[0], records)
     outcomes: dict[int, Outcome] = {}
     valid: list[CheckedRecord] = []
@@ -112,7 +112,7 @@ class CheckedRecord:
     @property
     def registrant(self) -> tuple[Registrant, str, int]:
         """Return how to reach the dispenser, with the time and the message that say so."""
-        return particulars_of(self.context.message.dispenser), self.content.said_at, self.context.seq
+        return get_registrant(self.context.message.dispenser), self.content.said_at, self.context.seq
 
     def outcome(self, verdict: str, *, is_outdated: bool = False) -> Outcome:
         """Return the outcome. If a revised or voided record is unknown, check R29 decides."""
@@ -123,7 +123,7 @@ class CheckedRecord:
         elif verdict == "void_not_found":
             findings = [UNKNOWN_VOIDED]
         elif verdict in ("stored", "kept_out") and self.context.message.status == "revise":
-            findings = [unknown_revised(self.content)]
+            findings = [get_unknown_revision_finding(self.content)]
         if not (findings or self.warnings):
             return _without_warnings(verdict)
         faults = _build_faults(self.rules, findings, self.context.message)
@@ -164,7 +164,7 @@ class _Batch:
         """Load the register and the drug table once for all records."""
         rules = check_rules(first.policy, first.received_on)
         checks = RecordChecks(rules)
-        numbers = {number for record in records for number in numbers_of(record.dispenser) if number}
+        numbers = {number for record in records for number in get_dispenser_numbers(record.dispenser) if number}
         products = {product for record in records for product in checks.products(record)}
         register_checks = await load_register_checks(
             first.tx, numbers, products, today=first.received_on, programme=first.programme
@@ -178,9 +178,13 @@ class _Batch:
         """
         dispenser = record.dispenser
         declared_type = "" if dispenser.details is None else dispenser.details.type or ""
-        registration = self._register_checks.source(numbers_of(dispenser), declared_type, context.envelope.sender)
+        registration = self._register_checks.source(
+            get_dispenser_numbers(dispenser), declared_type, context.envelope.sender
+        )
         if registration.is_unknown and context.policy.unknown_dispenser_holds:
-            return unknown_dispenser(*numbers_of(dispenser))  # The message waits until the dispenser is registered.
+            return defer_until_registered(
+                *get_dispenser_numbers(dispenser)
+            )  # The message waits until the dispenser is registered.
 
         # A record never counts as created after it was received (rule 49).
         created_at = min(context.envelope.sent_at or context.received_at, context.received_at)
@@ -265,7 +269,7 @@ def _build_faults(
     """Turn a record's findings into errors and warnings that use the JSON field names. Most records have none."""
     if not findings:
         return ()
-    dea, npi, ncpdp = numbers_of(record.dispenser)
+    dea, npi, ncpdp = get_dispenser_numbers(record.dispenser)
     ledger = Ledger(rules)
     pharmacy = pharmacy_label(dea, ncpdp, npi)
     subject: Subject = "void" if record.status == "void" else "record"
@@ -328,7 +332,7 @@ async def _store_record(record: CheckedRecord) -> Outcome:
                 return record.outcome("stored")  # The bulk insert of its run has stored it.
             await dispensations.store_new(context.tx, [content], now=context.now, seq=context.seq, counts=counts)
             if counts.duplicates:
-                differences = await differing(context.tx, [content])
+                differences = await find_differing_duplicates(context.tx, [content])
                 warnings = _build_faults(record.rules, list(differences.values()), context.message)
                 record.warnings = [*record.warnings, *warnings]
         case "revise":
@@ -338,7 +342,7 @@ async def _store_record(record: CheckedRecord) -> Outcome:
                 now=context.now,
                 seq=context.seq,
                 counts=counts,
-                stores_unknown=stores_unknown(record.rules),
+                stores_unknown=stores_unknown_revisions(record.rules),
             )
         case "void":
             is_outdated = await dispensations.void(context.tx, content, now=context.now, seq=context.seq, counts=counts)

@@ -15,7 +15,7 @@ from functools import cache
 
 from handlers.context import AnyContext, Programme
 from handlers.dispensing.deadlines import KIND_OF_TYPE, due_on
-from handlers.dispensing.exemptions import FACILITY_OF_TYPE, exemption_of, is_reportable
+from handlers.dispensing.exemptions import FACILITY_OF_TYPE, find_exemption, is_reportable
 from handlers.dispensing.parsing import Detail
 from handlers.program.dates import day_text
 from handlers.program.policy import Policy
@@ -49,18 +49,18 @@ OUTDATED_TRANSACTION = Finding("R33.file", "TH05")
 REPORTED_TWICE = Finding("R32", "DSP02")
 
 
-def stores_unknown(rules: CheckRules) -> bool:
+def stores_unknown_revisions(rules: CheckRules) -> bool:
     """Return whether a revision of an unknown record is stored as new. It is not if check R29 is an error."""
     return rules.severity("R29") != "error"
 
 
-def unknown_revised(content: Content) -> Finding:
+def get_unknown_revision_finding(content: Content) -> Finding:
     """Return the finding for a revision of an unknown record (check R29)."""
     return UNKNOWN_LATE if content.marks == LATE else UNKNOWN_REVISED
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class PharmacyRegistration:
     """A pharmacy as the register knows it, with any fault of it or of its submitter."""
 
     known: Dispenser | None
@@ -84,7 +84,7 @@ class Source:
         return self.finding is not None and self.finding.check == "R21.submitter"
 
 
-_UNCHECKED_SOURCE = Source(None, "", None)
+_UNCHECKED_SOURCE = PharmacyRegistration(None, "", None)
 
 
 class RegisterChecks:
@@ -109,7 +109,7 @@ class RegisterChecks:
         self._cached_drug_check = cache(self._check_drugs)
         self._cached_deadline_check = cache(self._check_day)
 
-    def source(self, numbers: Sequence[str], declared_type: str, sender: str) -> Source:
+    def source(self, numbers: Sequence[str], declared_type: str, sender: str) -> PharmacyRegistration:
         """Return the dispenser of these numbers (DEA, NPI, NCPDP), and any fault of it or its submitter (check R21, rule 61).
 
         ``declared_type`` is the type in the file (PHA14 of ASAP 5.0). The first number that the register knows decides, even if
@@ -119,10 +119,14 @@ class RegisterChecks:
             return _UNCHECKED_SOURCE
         facility = FACILITY_OF_TYPE.get(declared_type, "")
         if self._register is None:
-            return Source(None, facility, None, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility))
+            return PharmacyRegistration(
+                None, facility, None, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility)
+            )
         dispenser = next((self._register[number] for number in numbers if number in self._register), None)
         if dispenser is None:
-            return Source(None, facility, self._unknown, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility))
+            return PharmacyRegistration(
+                None, facility, self._unknown, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility)
+            )
         facility = dispenser.facility or facility
         finding = None
         if sender not in dispenser.submitters:
@@ -130,7 +134,7 @@ class RegisterChecks:
         elif self._has_conflicting_numbers(numbers, dispenser):
             finding = Finding("R21.numbers", "PHA03")
         may_be_exempt = bool(facility or dispenser.exemptions)
-        return Source(dispenser, facility, finding, dispenser.kind, may_be_exempt)
+        return PharmacyRegistration(dispenser, facility, finding, dispenser.kind, may_be_exempt)
 
     def foreign(self, dispenser: str, sender: str) -> Finding | None:
         """Return a finding if this sender may not report for the dispenser (rule 61)."""
@@ -151,7 +155,7 @@ class RegisterChecks:
         return False
 
     def record(
-        self, content: Content, detail: Detail, source: Source, *, is_new: bool
+        self, content: Content, detail: Detail, source: PharmacyRegistration, *, is_new: bool
     ) -> tuple[str, Sequence[Finding]]:
         """Return the marks and findings of a new or revised record. Most records have none.
 
@@ -178,7 +182,7 @@ class RegisterChecks:
             findings = (*findings, *late_findings)
         return LATE, findings
 
-    def has_no_findings(self, days: Collection[str], source: Source) -> bool:
+    def has_no_findings(self, days: Collection[str], source: PharmacyRegistration) -> bool:
         """Whether no record dispensed on these days can get a mark or a finding: no drug table, no exemption, all in time."""
         return (
             self._table is None
@@ -196,9 +200,9 @@ class RegisterChecks:
             if any(_is_ndc(product, self._policy) and product not in self._table for product in products)
         )
 
-    def _exemption(self, content: Content, detail: Detail, source: Source) -> str | None:
+    def _exemption(self, content: Content, detail: Detail, source: PharmacyRegistration) -> str | None:
         declared = source.known.exempt_on(detail.dispensed_on) if source.known else None
-        return declared or exemption_of(
+        return declared or find_exemption(
             source.facility,
             patient_location=detail.location,
             treatment_type=detail.treatment,
@@ -253,9 +257,9 @@ async def load_register_checks(
     return RegisterChecks(register, table, today, policy, programme.contact)
 
 
-async def checks_and_sources(
+async def load_checks_and_registrations(
     context: AnyContext, pharmacies: Sequence[Pharmacy], products: Collection[str]
-) -> tuple[RegisterChecks, list[Source]]:
+) -> tuple[RegisterChecks, list[PharmacyRegistration]]:
     """Return the checks for the records of a message, and each of its pharmacies as the register knows it."""
     numbers = {number for pharmacy in pharmacies for number in (pharmacy.dea, pharmacy.npi, pharmacy.ncpdp) if number}
     today = context.received_on

@@ -13,8 +13,8 @@ from datetime import timedelta
 from typing import Any
 
 from handlers.context import AnyContext
-from handlers.dispensing.parsing import ReadSubmission
-from handlers.dispensing.register_checks import Source
+from handlers.dispensing.parsing import ParsedSubmission
+from handlers.dispensing.register_checks import PharmacyRegistration
 from messages.asap.report import FileReport
 from messages.asap.validation_errors import Fault
 from store.contract import as_moment, as_text
@@ -22,18 +22,18 @@ from store.dispensing import repeats
 from store.dispensing.dispensations import Content, Counts, Identity
 from store.dispensing.submissions import OpenError
 
-_UNREGISTERED = Source(known=None, facility="", finding=None)
+_UNREGISTERED = PharmacyRegistration(known=None, facility="", finding=None)
 
 
 @dataclass(frozen=True, slots=True)
-class Settled:
+class SettledPharmacies:
     """The earlier report on a transaction, and the indexes (``places``) of its settled pharmacies."""
 
     report: Mapping[str, Any] = field(default_factory=dict)
     places: frozenset[int] = frozenset()
 
     @classmethod
-    def of(cls, read: ReadSubmission, report: Mapping[str, Any]) -> Settled:
+    def of(cls, read: ParsedSubmission, report: Mapping[str, Any]) -> SettledPharmacies:
         """Return which pharmacies the register did not keep out (check R21), according to the earlier report."""
         errors = [fault for fault in report["faults"] if fault["severity"] == "error"]
         unregistered_labels = {fault["pharmacy"] for fault in errors if fault["check"] == "R21"}
@@ -49,7 +49,7 @@ class Settled:
                 barred.add(pharmacy.index)
         return cls(report, frozenset(range(len(read.pharmacies))) - barred)
 
-    def rest_of(self, read: ReadSubmission) -> ReadSubmission:
+    def drop_settled(self, read: ParsedSubmission) -> ParsedSubmission:
         """Return the submission without anything to store for the settled pharmacies."""
         if not self.places:
             return read
@@ -66,7 +66,7 @@ class Settled:
             errors=tuple(error for error in read.errors if error.dispenser in retried_numbers),
         )
 
-    def sources(self, sources: Sequence[Source]) -> list[Source]:
+    def sources(self, sources: Sequence[PharmacyRegistration]) -> list[PharmacyRegistration]:
         """Blank out the register entries of settled pharmacies, so that they are not checked or emailed again."""
         return [_UNREGISTERED if index in self.places else source for index, source in enumerate(sources)]
 
@@ -77,7 +77,7 @@ class Settled:
         block = self.report["pharmacies"][place]
         return Counts(duplicates=block["valid"] - block["voids_not_found"], voids_not_found=block["voids_not_found"])
 
-    def _with_earlier_errors(self, read: ReadSubmission) -> FileReport:
+    def _with_earlier_errors(self, read: ParsedSubmission) -> FileReport:
         """Return the reader's report, with the errors that the store found in the settled pharmacies."""
         report = read.report
         pharmacies = list(report.pharmacies)
@@ -105,7 +105,7 @@ class Settled:
         )
 
 
-async def as_of_first_attempt(context: AnyContext, read: ReadSubmission, contact: str) -> ReadSubmission:
+async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission, contact: str) -> ParsedSubmission:
     """Return a submission with the time of its first attempt, if any, so that it undoes no correction made since."""
     first = await repeats.first_attempt(
         context.tx, context.envelope.sender, read.control_number, content_digest=read.content_digest, contact=contact

@@ -15,8 +15,8 @@ from pydantic import JsonValue
 
 from handlers.context import HandlerContext
 from handlers.dispensing.apply_checks import CheckedSubmission
-from handlers.dispensing.parsing import ReadSubmission
-from handlers.dispensing.register_checks import Source
+from handlers.dispensing.parsing import ParsedSubmission
+from handlers.dispensing.register_checks import PharmacyRegistration
 from handlers.outcomes import Done, Refuse
 from handlers.program.dates import moment_text
 from messages.asap.form_messages import words_of
@@ -32,7 +32,7 @@ _PHARMACIES_MAX = 5000
 """A notice cannot have more rows (notifier/template_variables.py). No submitter reports for more pharmacies."""
 
 
-def result_of(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
+def build_result(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
     """Return the report with the outcome of the records, in the stable shape for senders (rule 47)."""
     pharmacies: list[JsonValue] = []
     for index, validation_counts in enumerate(report.pharmacies):
@@ -44,15 +44,15 @@ def result_of(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonVal
     return {**report.as_json(), "pharmacies": pharmacies, **void_counts}
 
 
-def number_of(pharmacy: Mapping[str, Any]) -> str:
+def get_pharmacy_number(pharmacy: Mapping[str, Any]) -> str:
     """Return the number under which the records of a pharmacy in a result are stored (rule 48)."""
     return str(pharmacy["dea"] or pharmacy["npi"] or pharmacy["ncpdp"])
 
 
-def part_of_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict[str, JsonValue]:
+def restrict_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict[str, JsonValue]:
     """Return a stored result as the contact of some of its pharmacies got it by e-mail."""
     all_pharmacies = result["pharmacies"]
-    own_indexes = [index for index, pharmacy in enumerate(all_pharmacies) if number_of(pharmacy) in numbers]
+    own_indexes = [index for index, pharmacy in enumerate(all_pharmacies) if get_pharmacy_number(pharmacy) in numbers]
     if len(own_indexes) == len(all_pharmacies):
         return dict(result)
     own_pharmacies = [all_pharmacies[index] for index in own_indexes]
@@ -81,14 +81,14 @@ def _read_pharmacy_counts(pharmacy: Mapping[str, Any]) -> PharmacyCounts:
     return PharmacyCounts(*(pharmacy[name] for name in PharmacyCounts.__slots__))
 
 
-def faults_of_record(
+def list_record_errors(
     result: Mapping[str, Any], number: str, prescription: str, filled_on: str
 ) -> list[Mapping[str, Any]]:
     """Return the errors in a stored result that keep one record out: its own, and those of its pharmacy.
 
     The values are those of an open error, so ``number`` and ``filled_on`` are empty if they were themselves wrong.
     """
-    labels = {_format_label(block) for block in result["pharmacies"] if number in ("", number_of(block))}
+    labels = {_format_label(block) for block in result["pharmacies"] if number in ("", get_pharmacy_number(block))}
     errors = [fault for fault in result["faults"] if fault["severity"] == "error" and fault["pharmacy"] in labels]
     return [
         fault
@@ -102,7 +102,7 @@ def _format_label(pharmacy: Mapping[str, Any]) -> str | None:
     return pharmacy_label(pharmacy["dea"], pharmacy["ncpdp"], pharmacy["npi"])
 
 
-def done_or_refused(result: Mapping[str, Any]) -> Done:
+def build_outcome(result: Mapping[str, Any]) -> Done:
     """Return the outcome that a report states, or raise it."""
     if result.get("status") == "refused":
         raise Refuse(result["code"], result["text"], is_kept=True, result=result)
@@ -112,23 +112,23 @@ def done_or_refused(result: Mapping[str, Any]) -> Done:
 
 async def mail_reports(
     context: HandlerContext[Any, Any],
-    read: ReadSubmission,
-    after: CheckedSubmission,
+    read: ParsedSubmission,
+    checked: CheckedSubmission,
     counts: Sequence[Counts],
     *,
-    sources: Sequence[Source],
+    sources: Sequence[PharmacyRegistration],
     file_name: str,
     contact: str = "",
 ) -> None:
     """E-mail the report on a submission: failed, the counts, or that zero reports were accepted (rules 46, 47)."""
-    full_report = after.report  # ``after`` is the submission after all checks; ``read`` is as it was parsed.
+    full_report = checked.report
     file_variables = _describe_file(context, file_name, full_report.transaction)
     recipients = await _find_recipients(context, sources, contact)
     for address, pharmacy_indexes in recipients.items():
         if _is_one_fill(context, full_report):
             context.notify("submission.fill_report", address, _describe_fill(context, read, full_report, counts))
             continue
-        zero_reports = _list_zero_reports(read, after, pharmacy_indexes)
+        zero_reports = _list_zero_reports(read, checked, pharmacy_indexes)
         report = _restrict_report(full_report, pharmacy_indexes, zero_reports=len(zero_reports))
         fault_variables: dict[str, JsonValue] = {
             "faults_total": report.faults_total,
@@ -147,7 +147,7 @@ async def mail_reports(
 
 
 async def _find_recipients(
-    context: HandlerContext[Any, Any], sources: Sequence[Source], uploader: str
+    context: HandlerContext[Any, Any], sources: Sequence[PharmacyRegistration], uploader: str
 ) -> Mapping[str, Sequence[int]]:
     """Return each address that gets the report, with the indexes of the pharmacies that it may see.
 
@@ -172,7 +172,7 @@ async def _find_recipients(
     return {fallback: all_indexes} if fallback else {}
 
 
-def _group_by_contact(sources: Sequence[Source], exclude: str = "") -> Mapping[str, Sequence[int]]:
+def _group_by_contact(sources: Sequence[PharmacyRegistration], exclude: str = "") -> Mapping[str, Sequence[int]]:
     """Return the indexes of each contact's pharmacies. Of several spellings of an address, the first one is used."""
     contacts: dict[str, tuple[str, list[int]]] = {}
     for index, source in enumerate(sources):
@@ -224,7 +224,7 @@ def _is_one_fill(context: HandlerContext[Any, Any], report: FileReport) -> bool:
 
 
 def _describe_fill(
-    context: HandlerContext[Any, Any], read: ReadSubmission, report: FileReport, counts: Sequence[Counts]
+    context: HandlerContext[Any, Any], read: ParsedSubmission, report: FileReport, counts: Sequence[Counts]
 ) -> dict[str, JsonValue]:
     """Return the template variables for a fill that was entered in a portal form. Its author never saw a file."""
     fill_counts = counts[0] if counts else Counts()
@@ -255,7 +255,7 @@ def _choose_fill_outcome(report: FileReport, counts: Counts) -> str:
     return "unchanged"
 
 
-def _list_zero_reports(read: ReadSubmission, checked: CheckedSubmission, indexes: Sequence[int]) -> list[JsonValue]:
+def _list_zero_reports(read: ParsedSubmission, checked: CheckedSubmission, indexes: Sequence[int]) -> list[JsonValue]:
     """Return the accepted zero reports of these pharmacies, each with its pharmacy and period (rule 42)."""
     rows: list[JsonValue] = []
     for zero_report in read.zero_reports:
@@ -313,7 +313,7 @@ def _describe_faults(faults: Sequence[Fault], *, names_pharmacy: bool) -> list[J
     return rows
 
 
-def label(dea: str, ncpdp: str, npi: str) -> str:
+def format_pharmacy_numbers(dea: str, ncpdp: str, npi: str) -> str:
     """Return the numbers of a pharmacy as one text."""
     identifiers = [f"{name} {value}" for name, value in (("DEA", dea), ("NCPDP", ncpdp), ("NPI", npi)) if value]
     return " · ".join(identifiers) or "no identifier"

@@ -18,24 +18,24 @@ from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.apply_checks import CheckedSubmission, StoredRun
-from handlers.dispensing.differing import differing
+from handlers.dispensing.differing import find_differing_duplicates
 from handlers.dispensing.failed_files import close_damaged_copies
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
-from handlers.dispensing.json_records import read_list
-from handlers.dispensing.parsing import ReadSubmission, read_file
+from handlers.dispensing.json_records import parse_record_list
+from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.dispensing.register_checks import (
     OUTDATED_TRANSACTION,
     UNKNOWN_TRANSACTION,
     UNKNOWN_VOIDED,
     ZERO_REPORT_STAYS,
-    Source,
-    checks_and_sources,
+    PharmacyRegistration,
+    get_unknown_revision_finding,
+    load_checks_and_registrations,
     load_register_checks,
-    stores_unknown,
-    unknown_revised,
+    stores_unknown_revisions,
 )
-from handlers.dispensing.repeats import Settled, as_of_first_attempt
-from handlers.dispensing.reports import done_or_refused, mail_reports, result_of
+from handlers.dispensing.repeats import SettledPharmacies, backdate_to_first_attempt
+from handlers.dispensing.reports import build_outcome, build_result, mail_reports
 from handlers.dispensing.revised_quantities import find_duplicates
 from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy
 from handlers.outcomes import Defer, Done
@@ -53,14 +53,14 @@ from store.dispensing.submissions import EarlierSubmission
 from store.messaging import receipts
 
 
-def unknown_dispenser(*numbers: str) -> Defer:
+def defer_until_registered(*numbers: str) -> Defer:
     """Return the outcome that waits until the dispenser of these numbers is registered."""
     text = "A dispenser of this submission is not registered yet (check R21)."
     return Defer("dispenser_unknown", text, waits_for=f"dispenser:{next(filter(None, numbers), '')}")
 
 
 async def store_submission(
-    context: AnyContext, read: ReadSubmission, *, file_name: str, body_bytes: int, contact: str = ""
+    context: AnyContext, read: ParsedSubmission, *, file_name: str, body_bytes: int, contact: str = ""
 ) -> Done:
     """Store a parsed submission and return its status report. Sending it again has no further effect (rules 46 to 48).
 
@@ -81,16 +81,16 @@ async def store_submission(
     sender = context.envelope.sender
     earlier = await submissions.find_processed(tx, sender, read.control_number, contact)
 
-    settled = Settled()  # The pharmacies that an earlier attempt already processed.
+    settled = SettledPharmacies()  # The pharmacies that an earlier attempt already processed.
     completes_seq = 0  # The earlier attempt that this one completes, if any.
     if earlier is not None and earlier.is_used and read.report.form in ("records", "zero_report"):
         if earlier.is_same(read.content_digest, read.created_at, body_bytes):
             await close_damaged_copies(context, read, contact)
-            settled = Settled.of(read, json.loads(earlier.report))
+            settled = SettledPharmacies.of(read, json.loads(earlier.report))
             completes_seq = earlier.seq
             if len(settled.places) == len(read.pharmacies):
-                return done_or_refused(settled.report)
-            read = settled.rest_of(read)
+                return build_outcome(settled.report)
+            read = settled.drop_settled(read)
         else:
             read = _fail_for_used_number(read)
 
@@ -98,16 +98,16 @@ async def store_submission(
     if submission_type == "void":
         void_report = await _load_finished_void_report(context, read, contact)
         if void_report is not None:
-            return done_or_refused(void_report)
+            return build_outcome(void_report)
     if submission_type == "records" and earlier is not None:
-        read = await as_of_first_attempt(context, read, contact)
+        read = await backdate_to_first_attempt(context, read, contact)
 
     # ``sources`` has the register's entry for each pharmacy, in the order of the submission.
-    register_checks, sources = await checks_and_sources(context, read.pharmacies, _collect_products(read))
+    register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, _collect_products(read))
     sources = settled.sources(sources)
     checked = CheckedSubmission(read, register_checks, sources)
     if completes_seq and _is_everything_barred(read, checked):
-        return done_or_refused(settled.report)
+        return build_outcome(settled.report)
     if context.policy.unknown_dispenser_holds:
         _defer_if_unregistered(read, sources)
 
@@ -119,7 +119,7 @@ async def store_submission(
         void_counts, void_findings = await _void_transaction(context, read, earlier, contact)
         checked.note_void(void_findings, voided=void_counts.voided)
         counts = [void_counts]
-    result = result_of(checked.report, counts)
+    result = build_result(checked.report, counts)
 
     await _store_zero_reports(context, read, sources, checked)
     await update_deadlines(context, read, sources, checked)
@@ -148,24 +148,24 @@ async def store_submission(
 
     await mail_reports(context, read, checked, counts, sources=sources, file_name=file_name, contact=contact)
     context.publish("submission.processed", {name: value for name, value in result.items() if name != "faults"})
-    return done_or_refused(result)
+    return build_outcome(result)
 
 
-def _is_everything_barred(read: ReadSubmission, checked: CheckedSubmission) -> bool:
+def _is_everything_barred(read: ParsedSubmission, checked: CheckedSubmission) -> bool:
     """Return whether all records and zero reports belong to barred pharmacies."""
     with_records = {run.pharmacy for run in read.runs}
     with_zero_reports = {zero_report.pharmacy for zero_report in read.zero_reports}
     return (with_records | with_zero_reports) <= checked.barred
 
 
-def _defer_if_unregistered(read: ReadSubmission, sources: Sequence[Source]) -> None:
+def _defer_if_unregistered(read: ParsedSubmission, sources: Sequence[PharmacyRegistration]) -> None:
     """Defer the message if one of its pharmacies is not registered yet."""
     for pharmacy, source in zip(read.pharmacies, sources, strict=True):
         if source.is_unknown:
-            raise unknown_dispenser(pharmacy.dea, pharmacy.npi, pharmacy.ncpdp)
+            raise defer_until_registered(pharmacy.dea, pharmacy.npi, pharmacy.ncpdp)
 
 
-async def _update_pharmacy_details(context: AnyContext, read: ReadSubmission, checked: CheckedSubmission) -> None:
+async def _update_pharmacy_details(context: AnyContext, read: ParsedSubmission, checked: CheckedSubmission) -> None:
     """Store the name, address and phone number from the PHA segment of each accepted pharmacy."""
     details = [
         (registrant_of(pharmacy.fields), read.created_at, context.seq)
@@ -176,7 +176,11 @@ async def _update_pharmacy_details(context: AnyContext, read: ReadSubmission, ch
 
 
 async def _link_pharmacies(
-    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission, contact: str
+    context: AnyContext,
+    read: ParsedSubmission,
+    sources: Sequence[PharmacyRegistration],
+    checked: CheckedSubmission,
+    contact: str,
 ) -> None:
     """Store which registered pharmacies the submission reports on, each with the number that it has in the submission."""
     links = set()
@@ -187,7 +191,7 @@ async def _link_pharmacies(
     await submissions.name_pharmacies(context.tx, links, is_alone=len(sources) == 1, seq=context.seq)
 
 
-def _fail_for_used_number(read: ReadSubmission) -> ReadSubmission:
+def _fail_for_used_number(read: ParsedSubmission) -> ParsedSubmission:
     """Return the submission as failed, because another one has its number (check F11)."""
     ledger = Ledger(read.rules)
     ledger.note(Finding("F11", "TH02"), 1)
@@ -197,7 +201,7 @@ def _fail_for_used_number(read: ReadSubmission) -> ReadSubmission:
     )
 
 
-def _salvage(read: ReadSubmission) -> SalvagedFile:
+def _salvage(read: ParsedSubmission) -> SalvagedFile:
     """Return the pharmacies and records of a readable submission that fails for its transaction number."""
     records: list[list[AwaitedRecord]] = [[] for _ in read.pharmacies]
     for run in read.runs:
@@ -213,7 +217,7 @@ def _salvage(read: ReadSubmission) -> SalvagedFile:
     return SalvagedFile(read.content_digest, pharmacies)
 
 
-def _collect_products(read: ReadSubmission) -> set[str]:
+def _collect_products(read: ParsedSubmission) -> set[str]:
     return {
         product for run in read.runs if run.status != "void" for content in run.contents for product in content.products
     }
@@ -248,7 +252,7 @@ async def _store_corrections(
     is_revision = run.status == "revise"
     apply_correction = dispensations.void
     if is_revision:
-        apply_correction = partial(dispensations.revise, stores_unknown=stores_unknown(rules))
+        apply_correction = partial(dispensations.revise, stores_unknown=stores_unknown_revisions(rules))
     for content, line in zip(run.contents, run.lines, strict=True):
         changes_before = counts.revised + counts.voided
         total_before = counts.total
@@ -262,7 +266,7 @@ async def _store_corrections(
             if counts.total == total_before:
                 counts.duplicates += 1
         elif changed_nothing:
-            finding = unknown_revised(content) if is_revision else UNKNOWN_VOIDED
+            finding = get_unknown_revision_finding(content) if is_revision else UNKNOWN_VOIDED
             checked.note_unknown(run.pharmacy, finding, content, line)
 
 
@@ -277,11 +281,11 @@ async def _warn_of_differing_duplicates(
     uncorrected = [
         content for run in runs_with_duplicates for content in run.contents if content.identity not in corrected_keys
     ]
-    checked.note_differing(await differing(context.tx, uncorrected))
+    checked.note_differing(await find_differing_duplicates(context.tx, uncorrected))
 
 
 async def _load_finished_void_report(
-    context: AnyContext, read: ReadSubmission, contact: str
+    context: AnyContext, read: ParsedSubmission, contact: str
 ) -> dict[str, JsonValue] | None:
     """Return the report of an earlier void of the transaction, if that void removed all of it (rule 48)."""
     stored = await submissions.last_void_report(context.tx, context.envelope.sender, read.control_number, contact)
@@ -296,7 +300,7 @@ async def _load_finished_void_report(
 
 
 async def _void_transaction(
-    context: AnyContext, read: ReadSubmission, earlier: EarlierSubmission | None, contact: str
+    context: AnyContext, read: ParsedSubmission, earlier: EarlierSubmission | None, contact: str
 ) -> tuple[Counts, Mapping[str, Finding]]:
     """Void all records of the ``earlier`` transaction, and close its open errors (TH03 = 04).
 
@@ -344,7 +348,7 @@ async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]
     return findings
 
 
-async def _apply_earlier_void(context: AnyContext, read: ReadSubmission, contact: str) -> None:
+async def _apply_earlier_void(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
     """Void the records that were just stored if a void of their transaction arrived before them (rule 49)."""
     voids = await submissions.voids_of(context.tx, context.envelope.sender, read.control_number, contact)
     if not voids:
@@ -362,7 +366,7 @@ async def _apply_earlier_void(context: AnyContext, read: ReadSubmission, contact
 
 
 async def _store_zero_reports(
-    context: AnyContext, read: ReadSubmission, sources: Sequence[Source], checked: CheckedSubmission
+    context: AnyContext, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], checked: CheckedSubmission
 ) -> None:
     for zero in read.zero_reports:
         if zero.pharmacy not in checked.barred:
@@ -377,25 +381,25 @@ async def _store_zero_reports(
             )
 
 
-def prepare_file_submitted(message: DispensationFileSubmitted, context: PrepareContext) -> ReadSubmission:
+def prepare_file_submitted(message: DispensationFileSubmitted, context: PrepareContext) -> ParsedSubmission:
     """Read and check the file before any lock is taken."""
     return read_file(message.body, context.received_at, context.programme.policy)
 
 
 @handles(DispensationFileSubmitted, prepare=prepare_file_submitted)
-async def file_submitted(context: HandlerContext[DispensationFileSubmitted, ReadSubmission]) -> Done:
+async def file_submitted(context: HandlerContext[DispensationFileSubmitted, ParsedSubmission]) -> Done:
     """Store a file. See ``store_submission``."""
     return await store_submission(
         context, context.prepared, file_name=context.message.file_name, body_bytes=len(context.message.body)
     )
 
 
-def prepare_records_submitted(message: DispensationRecordsSubmitted, context: PrepareContext) -> ReadSubmission:
+def prepare_records_submitted(message: DispensationRecordsSubmitted, context: PrepareContext) -> ParsedSubmission:
     """Check the records before any lock is taken."""
-    return read_list(message, context.received_at, context.programme.policy)
+    return parse_record_list(message, context.received_at, context.programme.policy)
 
 
 @handles(DispensationRecordsSubmitted, prepare=prepare_records_submitted)
-async def records_submitted(context: HandlerContext[DispensationRecordsSubmitted, ReadSubmission]) -> Done:
+async def records_submitted(context: HandlerContext[DispensationRecordsSubmitted, ParsedSubmission]) -> Done:
     """Store a list of records like a file (rules 45 to 49)."""
     return await store_submission(context, context.prepared, file_name="", body_bytes=len(context.envelope.body))

@@ -15,7 +15,7 @@ from handlers.context import Context, Programme
 from handlers.dispensing.deadlines import Overdue, overdue
 from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.dispensing.parsing import check_rules
-from handlers.dispensing.reports import label
+from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.program.dates import describe_periods, is_business_day
 from handlers.sweeps import daily
 from messages.message import normalise_address
@@ -161,7 +161,7 @@ def _notify_overdue(context: Context, one: Overdue, address: str, step: int) -> 
         "submission.overdue",
         address,
         {
-            "pharmacy": f"{one.name} ({label(one.dea, one.ncpdp, one.npi)})",
+            "pharmacy": f"{one.name} ({format_pharmacy_numbers(one.dea, one.ncpdp, one.npi)})",
             "missing_from": one.missing_from.isoformat(),
             "due_on": one.due_on.isoformat(),
             "days_overdue": one.business_days,

@@ -38,7 +38,7 @@ _STRENGTH: Final = re.compile(
 )
 
 
-class Part(NamedTuple):
+class LabelStrength(NamedTuple):
     """The strength of one ingredient as a label gives it, such as 5 mg in 15 mL.
 
     Attributes:
@@ -56,7 +56,7 @@ class Part(NamedTuple):
     @property
     def measure(self) -> str:
         """Return everything that follows the value, such as ``mg/5 mL``."""
-        size = "" if self.size == 1 else f"{plain(self.size)} "
+        size = "" if self.size == 1 else f"{format_decimal(self.size)} "
         return f"{self.unit}/{size}{self.of}" if self.of else self.unit
 
     @property
@@ -68,10 +68,10 @@ class Part(NamedTuple):
         """Return the milligrams in one unit, milliliter, gram or hour."""
         standard_unit, multiplier = _DENOMINATORS[self.of]
         mg = self.value * _MG_PER_UNIT[self.unit] / (self.size * multiplier)
-        return Amount(ingredient, mg=Decimal(plain(mg)), per=standard_unit)
+        return Amount(ingredient, mg=Decimal(format_decimal(mg)), per=standard_unit)
 
 
-def read_strength(text: str) -> list[Part]:
+def read_strength(text: str) -> list[LabelStrength]:
     """Return the strength of each ingredient in the text, or an empty list if anything in it is not understood."""
     if len(text) > _MAX_CHARS:
         return []
@@ -85,7 +85,7 @@ def read_strength(text: str) -> list[Part]:
         denominator_unit = _normalize_unit(match["denominator_unit"] or "")
         for value, own_unit in _AMOUNT.findall(match["amounts"]):
             mass_unit = _normalize_unit(own_unit or match["unit"])
-            strengths.append(Part(Decimal(value), mass_unit, denominator, denominator_unit))
+            strengths.append(LabelStrength(Decimal(value), mass_unit, denominator, denominator_unit))
     has_zero = any(strength.value == 0 or strength.size == 0 for strength in strengths)
     denominator_units = {strength.of for strength in strengths}
     if has_zero or len(denominator_units) != 1:
@@ -97,15 +97,15 @@ def _normalize_unit(unit: str) -> str:
     return _SPELLINGS.get(unit, unit)
 
 
-def plain(number: Decimal) -> str:
+def format_decimal(number: Decimal) -> str:
     """Format a number without an exponent and without trailing zeros, which are easily misread."""
     return f"{number.normalize():f}"
 
 
-def written(parts: Sequence[tuple[Decimal, str]]) -> str:
+def format_strength(parts: Sequence[tuple[Decimal, str]]) -> str:
     """Format pairs of a value and its unit as one strength: ``10/325 mg``, or ``1 mg, 25 mcg``."""
     units = {unit for _, unit in parts}
     if len(units) == 1:
-        values = "/".join(plain(value) for value, _ in parts)
+        values = "/".join(format_decimal(value) for value, _ in parts)
         return f"{values} {units.pop()}"
-    return ", ".join(f"{plain(value)} {unit}" for value, unit in parts)
+    return ", ".join(f"{format_decimal(value)} {unit}" for value, unit in parts)

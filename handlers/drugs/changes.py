@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 
-from handlers.drugs.table import DrugFiles, Remark, described
+from handlers.drugs.table import DrugFiles, Remark, describe_drug
 from messages.values.identifiers import NDC_DIGITS
 from store.contract import Store, Transaction, as_text
 from store.dispensing import drugs
@@ -28,14 +28,14 @@ from store.dispensing.drugs import PACKAGE_DIGITS, Changes, Contents, Drug, Entr
 
 
 @dataclass(frozen=True, slots=True)
-class Loaded:
+class LoadResult:
     """The result of a load: the ``number`` of products and packages that it stored, and messages for the operator."""
 
     number: int
     remarks: list[Remark]
 
 
-async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool = False) -> Loaded:
+async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool = False) -> LoadResult:
     """Store the contents of the files in one short transaction. If another load comes in between, start over."""
     while True:
         stored_table = await store.read(drugs.contents)
@@ -61,7 +61,7 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         )
         if dry_run or await store.write(write):
             bulk_remarks = files.bulk.remarks if files.bulk else []
-            return Loaded(len(draft.loaded_ndcs), [*files.remarks, *bulk_remarks, *draft.remarks])
+            return LoadResult(len(draft.loaded_ndcs), [*files.remarks, *bulk_remarks, *draft.remarks])
 
 
 async def _write_load(
@@ -79,7 +79,7 @@ async def _write_load(
     return True
 
 
-async def take_back(store: Store, ndc: str, *, now: datetime) -> bool:
+async def remove_drug_correction(store: Store, ndc: str, *, now: datetime) -> bool:
     """Remove a correction, so that the entry before it applies again. Return whether there was one."""
     while True:
         stored_table = await store.read(drugs.contents)
@@ -230,9 +230,9 @@ class _DraftTable:
         if old_entry is not None:
             old_drug = old_entry.drug
             if old_entry.source == "operator":
-                self._add_remark("kept", old_drug, f"Your correction stays. The directory says: {described(drug)}.")
+                self._add_remark("kept", old_drug, f"Your correction stays. The directory says: {describe_drug(drug)}.")
             elif old_entry.source == "earlier" and old_drug.name.casefold() != drug.name.casefold():
-                text = f"The entry was {described(old_drug)}. Load it again if it was yours."
+                text = f"The entry was {describe_drug(old_drug)}. Load it again if it was yours."
                 self._add_remark("replaced", drug, text)
             elif old_drug.composition.strength and not drug.composition.ingredient:
                 text = "The entry stays, because the directory no longer says what it contains."

@@ -28,20 +28,20 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from handlers.drugs.amounts import Part, plain
-from handlers.drugs.forms import counted_in
-from handlers.drugs.ingredients import factor_tables, factors, read_parts
-from handlers.drugs.products import completed
-from handlers.drugs.substances import substances_in, words_of
+from handlers.drugs.amounts import LabelStrength, format_decimal
+from handlers.drugs.forms import infer_quantity_unit
+from handlers.drugs.ingredients import load_mme_factors, load_mme_tables, parse_ingredient_strengths
+from handlers.drugs.products import complete_drug
+from handlers.drugs.substances import find_substances, split_words
 from store.dispensing.drugs import Amount, Drug
 
-MME_MOST: Final = 5000
-BUPRENORPHINE_MG_MOST: Final = 100
-UNITS_MOST: Final = MappingProxyType({"each": 100, "mL": 1000})
+MAX_DAILY_MME: Final = 5000
+MAX_DAILY_BUPRENORPHINE_MG: Final = 100
+MAX_DAILY_UNITS: Final = MappingProxyType({"each": 100, "mL": 1000})
 """Daily limits. Exceeding one of these three is treated as an error in the quantity or the days' supply."""
 _MAX_GRAMS_PER_DAY: Final = 100
 """Nobody applies more of a gel in one day."""
-PATCHES_MOST: Final = 10
+MAX_PATCHES_WORN: Final = 10
 """The largest plausible number of patches worn at once."""
 _DAYS_PER_PATCH: Final = MappingProxyType({"fentanyl": 3, "buprenorphine": 7})
 """How many days one patch is worn, according to its label."""
@@ -73,10 +73,10 @@ class DailyAmount(NamedTuple):
     unit: str
 
 
-def unit_of(drug: Drug) -> str:
+def get_quantity_unit(drug: Drug) -> str:
     """Return the unit in which the product is counted: ``each``, ``mL``, ``g``, or an empty string if it is not known."""
-    drug = completed(drug)
-    unit = drug.amounts[0].per if drug.amounts else counted_in(drug.composition.form)
+    drug = complete_drug(drug)
+    unit = drug.amounts[0].per if drug.amounts else infer_quantity_unit(drug.composition.form)
     return "each" if unit == "h" else unit  # a strength per hour is that of a patch
 
 
@@ -87,8 +87,8 @@ def daily_dose(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> Dos
     ``unit`` is the reported unit of the quantity, as its code (DSP11) or its name, and may be empty. ``days`` is the days'
     supply.
     """
-    drug = completed(drug)  # fills in the route, and ``amounts``: each ingredient's mg per unit, mL, gram or hour
-    substances = substances_in(drug.composition.ingredient)
+    drug = complete_drug(drug)  # fills in the route, and ``amounts``: each ingredient's mg per unit, mL, gram or hour
+    substances = find_substances(drug.composition.ingredient)
     opioids = [substance.name for substance in substances if substance.drug_class == "opioid"]
     if len(opioids) != 1:
         return Dose()
@@ -100,7 +100,7 @@ def daily_dose(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> Dos
     if strength is None or count is None or days < 1:
         return unknown_dose
     reported_unit = UNIT_NAMES.get(unit, unit)
-    if reported_unit not in ("", unit_of(drug)) or drug.route == "injection":
+    if reported_unit not in ("", get_quantity_unit(drug)) or drug.route == "injection":
         return unknown_dose
 
     if strength.per == "h":
@@ -115,7 +115,7 @@ def _find_strength(drug: Drug, opioid: str) -> Amount | None:
     strengths = [
         strength
         for strength in drug.amounts or ()
-        if any(substance.name == opioid for substance in substances_in(strength.ingredient))
+        if any(substance.name == opioid for substance in find_substances(strength.ingredient))
     ]
     return strengths[0] if len(strengths) == 1 else None
 
@@ -131,24 +131,24 @@ def _parse_quantity(quantity: str | Decimal) -> Decimal | None:
 
 def _compute_dose_from_units(drug: Drug, opioid: str, strength: Amount, count: Decimal, days: int) -> Dose | None:
     """Return the daily dose from ``count`` tablets or milliliters, or None if it is unknown or implausible."""
-    max_units_per_day = UNITS_MOST.get(strength.per, 0)  # grams are a bulk powder or a cream, which have no dose
+    max_units_per_day = MAX_DAILY_UNITS.get(strength.per, 0)  # grams are a bulk powder or a cream, which have no dose
     if count / days > max_units_per_day:
         return None
     if opioid == "buprenorphine":
         daily_mg = strength.mg * count / days
-        return Dose(mme=Decimal(0), buprenorphine_mg=daily_mg) if daily_mg <= BUPRENORPHINE_MG_MOST else None
+        return Dose(mme=Decimal(0), buprenorphine_mg=daily_mg) if daily_mg <= MAX_DAILY_BUPRENORPHINE_MG else None
     factor = _find_mme_factor(opioid, drug)
     if factor is None:
         return None
     mg_per_unit = _convert_to_salt_mg(opioid, strength, drug)
     daily_mme = _ROUNDING.plus(mg_per_unit * factor * count) / days
-    return Dose(daily_mme) if daily_mme <= MME_MOST else None
+    return Dose(daily_mme) if daily_mme <= MAX_DAILY_MME else None
 
 
 def _find_mme_factor(opioid: str, drug: Drug) -> Decimal | None:
     """Return the MME of one milligram. A drug without a form counts as oral if the CDC's guideline has its opioid."""
     form = drug.composition.form
-    guideline_factors = factors()
+    guideline_factors = load_mme_factors()
     counts_as_oral = drug.route == "oral" or not (drug.route or form)
     if counts_as_oral and opioid in guideline_factors:
         return guideline_factors[opioid]
@@ -156,8 +156,8 @@ def _find_mme_factor(opioid: str, drug: Drug) -> Decimal | None:
     if opioid == "fentanyl" and route == "oral":
         # Fentanyl is never swallowed: a tablet dissolves in the mouth, even if its entry does not say so.
         route = "transmucosal"
-    route_factors = factor_tables().get(route, {})
-    keys_with_form = [f"{opioid} {word}" for word in words_of(form)]  # such as "fentanyl lozenge"
+    route_factors = load_mme_tables().get(route, {})
+    keys_with_form = [f"{opioid} {word}" for word in split_words(form)]  # such as "fentanyl lozenge"
     for key in (opioid, *keys_with_form):
         if key in route_factors:
             return Decimal(route_factors[key])
@@ -172,8 +172,8 @@ def _convert_to_salt_mg(opioid: str, strength: Amount, drug: Drug) -> Decimal:
     is_extended_capsule = drug.release == "extended" and "cap" in drug.composition.form
     if not is_extended_capsule:
         return strength.mg
-    salt_mg_by_base_mg = factor_tables()["as_salt"].get(f"{opioid} ER capsule", {})
-    return Decimal(salt_mg_by_base_mg.get(plain(strength.mg), strength.mg))
+    salt_mg_by_base_mg = load_mme_tables()["as_salt"].get(f"{opioid} ER capsule", {})
+    return Decimal(salt_mg_by_base_mg.get(format_decimal(strength.mg), strength.mg))
 
 
 def _compute_patch_dose(opioid: str, strength: Amount, count: Decimal, days: int) -> Dose | None:
@@ -187,7 +187,7 @@ def _compute_patch_dose(opioid: str, strength: Amount, count: Decimal, days: int
     if opioid == "buprenorphine":
         return Dose(mme=Decimal(0), buprenorphine_mg=strength.mg * _HOURS_PER_DAY * patches_worn)
     mcg_per_hour = strength.mg * _MCG_PER_MG * patches_worn
-    return Dose(mcg_per_hour * factors()[f"{opioid}_patch"] / days_per_patch)
+    return Dose(mcg_per_hour * load_mme_factors()[f"{opioid}_patch"] / days_per_patch)
 
 
 def _count_patches_worn(count: Decimal, days: int, days_per_patch: int) -> int | None:
@@ -199,7 +199,7 @@ def _count_patches_worn(count: Decimal, days: int, days_per_patch: int) -> int |
     coverage = count * days_per_patch / days
     rounded_coverage = int(coverage + _PATCH_ROUNDING_ALLOWANCE)
     patches_worn = max(1, min(rounded_coverage, int(count)))
-    if coverage < _MIN_PATCH_COVERAGE or patches_worn > PATCHES_MOST:
+    if coverage < _MIN_PATCH_COVERAGE or patches_worn > MAX_PATCHES_WORN:
         return None
     return patches_worn
 
@@ -211,7 +211,7 @@ def daily_amounts(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> 
     The arguments are those of ``daily_dose``, so do not call this for a compound. Insulin, naloxone and injections have no
     amount.
     """
-    drug = completed(drug)  # fills in the route, and ``amounts``: each ingredient's mg per unit, mL, gram or hour
+    drug = complete_drug(drug)  # fills in the route, and ``amounts``: each ingredient's mg per unit, mL, gram or hour
     count = _parse_quantity(quantity)
     unit = UNIT_NAMES.get(unit, unit)
     if count is None or days < 1 or not drug.amounts:
@@ -223,7 +223,7 @@ def daily_amounts(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> 
         if not (dose.mme or dose.buprenorphine_mg):
             return ()
 
-    label_strengths = read_parts(drug.composition.ingredient, drug.composition.strength)
+    label_strengths = parse_ingredient_strengths(drug.composition.ingredient, drug.composition.strength)
     results = []
     for strength in drug.amounts:
         if not _needs_daily_amount(strength.ingredient):
@@ -237,7 +237,7 @@ def daily_amounts(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> 
 
 def _needs_daily_amount(ingredient: str) -> bool:
     """Return whether the ingredient is monitored, except those reported at any supply (insulin) or no longer controlled."""
-    return any(not (substance.is_any_supply or substance.is_decontrolled) for substance in substances_in(ingredient))
+    return any(not (substance.is_any_supply or substance.is_decontrolled) for substance in find_substances(ingredient))
 
 
 def _unit_matches_strength(drug: Drug, unit: str) -> bool:
@@ -245,23 +245,23 @@ def _unit_matches_strength(drug: Drug, unit: str) -> bool:
 
     A gel may be counted in grams, packets or pumps, so for such a form the pharmacy must have reported the unit.
     """
-    product_unit = unit_of(drug)
+    product_unit = get_quantity_unit(drug)
     form = drug.composition.form
-    is_unambiguous = product_unit == counted_in(form) or (not form and product_unit != "g")
+    is_unambiguous = product_unit == infer_quantity_unit(form) or (not form and product_unit != "g")
     if is_unambiguous:
         return unit in ("", product_unit)
     return unit == product_unit and unit != "each" and bool(drug.route)  # a bulk powder has no route
 
 
 def _compute_daily_amount(
-    drug: Drug, strength: Amount, label_strength: Part | None, count: Decimal, days: int
+    drug: Drug, strength: Amount, label_strength: LabelStrength | None, count: Decimal, days: int
 ) -> DailyAmount | None:
     """Return one ingredient's daily amount. ``strength`` is in milligrams, and ``label_strength`` in the label's own units."""
     if strength.per == "h":
         return _compute_patch_amount(strength, label_strength, count, days)
     if drug.route == "transdermal" and strength.per == "each":
         return None  # this is what a patch contains, and it releases only a part of that
-    if count / days > UNITS_MOST.get(strength.per, _MAX_GRAMS_PER_DAY):
+    if count / days > MAX_DAILY_UNITS.get(strength.per, _MAX_GRAMS_PER_DAY):
         return None
     daily_mg = _ROUNDING.plus(strength.mg * count) / days
     if label_strength is not None and label_strength.unit == "mcg":
@@ -270,11 +270,11 @@ def _compute_daily_amount(
 
 
 def _compute_patch_amount(
-    strength: Amount, label_strength: Part | None, count: Decimal, days: int
+    strength: Amount, label_strength: LabelStrength | None, count: Decimal, days: int
 ) -> DailyAmount | None:
     """Return the rate of the patches. Those without an opioid are changed daily, and their label may give a day's amount."""
     ingredient = strength.ingredient
-    substance = substances_in(ingredient)[0]
+    substance = find_substances(ingredient)[0]
     patches_worn = _count_patches_worn(count, days, _DAYS_PER_PATCH.get(substance.name, 1))
     if patches_worn is None or label_strength is None:
         return None
@@ -284,5 +284,5 @@ def _compute_patch_amount(
     one_day = 1 if period_unit == "day" else _HOURS_PER_DAY
     if period_length > one_day:
         return None
-    mg_per_patch = Part(value, mass_unit).amount(ingredient).mg
+    mg_per_patch = LabelStrength(value, mass_unit).amount(ingredient).mg
     return DailyAmount(ingredient, mg_per_patch * patches_worn, "mg")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from handlers.drugs.substances import words_of
+from handlers.drugs.substances import split_words
 
 _SOLID_WORDS: Final = frozenset(
     "cap caplet caplets caps capsule capsules film lozenge odt pill softgel suppository tab tablet tablets tabs troche".split()
@@ -33,12 +33,12 @@ _WORDS_BY_ROUTE: Final = tuple(
 _EXTENDED_WORDS: Final = frozenset("cd contin cr er extended la oxycontin sr sustained xl xr".split())
 
 
-def route_of(form: str, routes: str = "") -> str:
+def infer_route(form: str, routes: str = "") -> str:
     """Return the route of a product, or an empty string if it is unknown.
 
     ``routes`` is the text of the FDA's route column, if there is one. A tablet or liquid is oral unless a route is named.
     """
-    words = set(words_of(f"{form} {routes}"))
+    words = set(split_words(f"{form} {routes}"))
     for route, route_words in _WORDS_BY_ROUTE:
         if words & route_words:
             return route
@@ -50,17 +50,17 @@ def route_of(form: str, routes: str = "") -> str:
     return "transmucosal" if "film" in words else ""
 
 
-def says_extended(form: str, name: str) -> bool:
+def indicates_extended_release(form: str, name: str) -> bool:
     """Return whether the form or the name of a product indicates extended release."""
-    is_liquid = counted_in(form) == "mL"
+    is_liquid = infer_quantity_unit(form) == "mL"
     # A liquid's name is ignored: in the name of a syrup, CD stands for codeine.
-    words = set(words_of(form if is_liquid else f"{form} {name}"))
+    words = set(split_words(form if is_liquid else f"{form} {name}"))
     return not _EXTENDED_WORDS.isdisjoint(words) or words.issuperset({"controlled", "release"})
 
 
-def counted_in(form: str) -> str:
+def infer_quantity_unit(form: str) -> str:
     """Return the unit in which a form is counted: ``each``, ``mL``, or an empty string if the form does not determine it."""
-    words = set(words_of(form))
-    if words & _SOLID_WORDS or route_of(form) == "transdermal":
+    words = set(split_words(form))
+    if words & _SOLID_WORDS or infer_route(form) == "transdermal":
         return "" if words & {"gel", "solution"} else "each"
     return "mL" if words & _LIQUID_WORDS else ""

@@ -16,8 +16,8 @@ from importlib import resources
 from types import MappingProxyType
 from typing import Any, Final
 
-from handlers.drugs.amounts import Part, read_strength, written
-from handlers.drugs.substances import substances_in
+from handlers.drugs.amounts import LabelStrength, format_strength, read_strength
+from handlers.drugs.substances import find_substances
 from store.dispensing.drugs import Composition
 
 _SALTS: Final = frozenset(
@@ -39,16 +39,16 @@ _MCG_PER_MG: Final = 1000
 
 
 @cache
-def factor_tables() -> Mapping[str, Any]:
+def load_mme_tables() -> Mapping[str, Any]:
     """Return all of ``mme.toml``: the factors of the CDC's guideline, and tables of additional factors by route."""
     text = resources.files("handlers.drugs").joinpath("mme.toml").read_text("utf-8")
     return MappingProxyType(tomllib.loads(text))
 
 
 @cache
-def factors() -> Mapping[str, Decimal]:
+def load_mme_factors() -> Mapping[str, Decimal]:
     """Return the MME of one milligram of each ingredient in the CDC's guideline: the top-level values of ``mme.toml``."""
-    top_level = {name: Decimal(value) for name, value in factor_tables().items() if isinstance(value, str)}
+    top_level = {name: Decimal(value) for name, value in load_mme_tables().items() if isinstance(value, str)}
     return MappingProxyType(top_level)
 
 
@@ -69,7 +69,7 @@ def read_composition(substances: str, amounts: str, units: str, dosage_form: str
     strengths = [(Decimal(value), _normalize_unit(unit)) for value, unit in zip(values, unit_names, strict=True)]
     totals = _sum_salts(names, strengths)
     ordered_names = sorted(totals, key=_rank_for_label)
-    strength_text = written([totals[name] for name in ordered_names])
+    strength_text = format_strength([totals[name] for name in ordered_names])
     return Composition("/".join(ordered_names), strength_text, form)
 
 
@@ -88,7 +88,7 @@ def _merge_amphetamines(names: Sequence[str]) -> list[str]:
     return ["amphetamine" if name == "dextroamphetamine" and "amphetamine" in names else name for name in names]
 
 
-def read_names(ingredient: str) -> list[str]:
+def parse_ingredient_names(ingredient: str) -> list[str]:
     """Return the ingredients in a text such as ``Hydrocodone Bitartrate and APAP``, in their order and without salts."""
     text = ingredient.lower()
     separators = _STRICT_SEPARATORS if "/" in text or ";" in text else _LOOSE_SEPARATORS
@@ -96,16 +96,16 @@ def read_names(ingredient: str) -> list[str]:
     return [_ABBREVIATIONS.get(name, name) for name in names]
 
 
-def read_parts(ingredient: str, strength: str) -> dict[str, Part]:
+def parse_ingredient_strengths(ingredient: str, strength: str) -> dict[str, LabelStrength]:
     """Pair each ingredient with its strength, the monitored ones first. Return nothing unless all of it is understood.
 
     For example, ``APAP/codeine`` and ``300/30 mg`` give 30 mg for codeine and 300 mg for acetaminophen.
     """
-    names = read_names(ingredient)
+    names = parse_ingredient_names(ingredient)
     strengths = read_strength(strength)
     if not names or not strengths:
         return {}
-    if any(len(substances_in(name)) > 1 for name in names):
+    if any(len(find_substances(name)) > 1 for name in names):
         return {}  # two substances were not separated
     if len(strengths) == 1:
         return _pair_single_strength(names, strengths[0])
@@ -117,16 +117,16 @@ def read_parts(ingredient: str, strength: str) -> dict[str, Part]:
     return _pair_in_order(names, strengths)
 
 
-def _pair_single_strength(names: Sequence[str], strength: Part) -> dict[str, Part]:
+def _pair_single_strength(names: Sequence[str], strength: LabelStrength) -> dict[str, LabelStrength]:
     """Give the only strength to the first ingredient, unless another ingredient is scheduled (controlled by the DEA)."""
     first_name, *other_names = dict.fromkeys(_merge_amphetamines(names))
     for name in other_names:
-        if any(substance.schedule for substance in substances_in(name)):
+        if any(substance.schedule for substance in find_substances(name)):
             return {}
     return {first_name: strength}
 
 
-def _is_unnamed_pain_reliever(own_strength: Part, second_strength: Part) -> bool:
+def _is_unnamed_pain_reliever(own_strength: LabelStrength, second_strength: LabelStrength) -> bool:
     """Return whether the second of two strengths is so large that it must be that of a pain reliever."""
     own_value = own_strength.value
     if own_strength.unit == "g":
@@ -135,9 +135,9 @@ def _is_unnamed_pain_reliever(own_strength: Part, second_strength: Part) -> bool
     return second_strength.unit == "mg" and second_strength.value >= minimum_mg
 
 
-def _pair_in_order(names: Sequence[str], strengths: Sequence[Part]) -> dict[str, Part]:
+def _pair_in_order(names: Sequence[str], strengths: Sequence[LabelStrength]) -> dict[str, LabelStrength]:
     """Pair names and strengths by position, adding up the salts of one ingredient. Return nothing if their units differ."""
-    totals: dict[str, Part] = {}
+    totals: dict[str, LabelStrength] = {}
     for name, strength in zip(_merge_amphetamines(names), strengths, strict=True):
         previous = totals.get(name, strength._replace(value=Decimal(0)))
         if previous.measure != strength.measure:  # the whole unit, such as "mg/5 mL"
@@ -155,7 +155,7 @@ def _strip_salt(name: str) -> str:
 
 def _rank_by_control(ingredient: str) -> tuple[bool, bool]:
     """Return a sort key that puts opioids first, and then other scheduled substances."""
-    substances = substances_in(ingredient)
+    substances = find_substances(ingredient)
     is_opioid = any(substance.drug_class == "opioid" for substance in substances)
     is_scheduled = any(substance.schedule for substance in substances)
     return not is_opioid, not is_scheduled
@@ -186,18 +186,18 @@ def _normalize_form(dosage_form: str) -> str:
 
 
 @lru_cache(maxsize=20_000)
-def mme_of_unit(ingredient: str, strength: str) -> Decimal | None:
+def compute_mme_per_unit(ingredient: str, strength: str) -> Decimal | None:
     """Return the MME of one tablet, milliliter or patch, or None if the ingredient or the strength is unknown.
 
     This ignores the route and the form. ``handlers.drugs.doses.daily_dose`` takes them into account.
     """
-    for name, label_strength in read_parts(ingredient, strength).items():
+    for name, label_strength in parse_ingredient_strengths(ingredient, strength).items():
         _, mg, per_unit = label_strength.amount(name)
         if per_unit == "h":  # a patch, whose factor is for one microgram an hour
-            factor = factors().get(f"{name}_patch")
+            factor = load_mme_factors().get(f"{name}_patch")
             if factor is None or not label_strength.is_hourly:
                 return None
             return mg * _MCG_PER_MG * factor
-        if name in factors():
-            return mg * factors()[name]
+        if name in load_mme_factors():
+            return mg * load_mme_factors()[name]
     return None

@@ -3,7 +3,7 @@
 A product is monitored, not monitored, or unknown. A monitored one gets a schedule (the DEA's level of control, II to V), a
 class (such as opioid), a route and a strength. These follow from its substances, which are looked up in ``substances.toml``.
 What the source (the FDA or the operator) says counts only where that table leaves the question open. Each difference becomes
-a ``Note`` for the operator who loads the file.
+a ``ProductNote`` for the operator who loads the file.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
-from handlers.drugs.amounts import Part, read_strength, written
-from handlers.drugs.forms import counted_in, route_of, says_extended
-from handlers.drugs.ingredients import read_composition, read_names, read_parts
+from handlers.drugs.amounts import LabelStrength, format_strength, read_strength
+from handlers.drugs.forms import indicates_extended_release, infer_quantity_unit, infer_route
+from handlers.drugs.ingredients import parse_ingredient_names, parse_ingredient_strengths, read_composition
 from handlers.drugs.substances import (
     CLASSES,
     SCHEDULES,
     Substance,
+    determine_schedule,
+    find_substances,
+    find_suspect_word,
     is_harmless,
-    schedule_of,
-    strictest,
-    substances_in,
-    suspect_word,
-    words_of,
+    pick_strictest_schedule,
+    split_words,
 )
 from store.dispensing.drugs import Amount, Composition, Drug
 
@@ -53,7 +53,7 @@ _STRENGTH_UNITS_BY_COUNTING_UNIT: Final = {"each": ("each", "h"), "mL": ("mL", "
 _MISSPELLING_SIMILARITY: Final = 0.8
 
 
-class Note(NamedTuple):
+class ProductNote(NamedTuple):
     """A message about a product for the operator who loads it.
 
     ``kind`` says that a missing value was ``completed``, a wrong one was ``corrected``, the facts are ``disagreeing``, the
@@ -64,15 +64,15 @@ class Note(NamedTuple):
     text: str
 
 
-class Judgement(NamedTuple):
+class Classification(NamedTuple):
     """A product's classification. Only a monitored one has a ``drug``. An ``unknown`` one must not be treated as harmless."""
 
     verdict: Literal["monitored", "not_monitored", "unknown"]
     drug: Drug | None = None
-    notes: tuple[Note, ...] = ()
+    notes: tuple[ProductNote, ...] = ()
 
 
-_NOT_MONITORED: Final = Judgement("not_monitored")
+_NOT_MONITORED: Final = Classification("not_monitored")
 
 
 class _IngredientCells(NamedTuple):
@@ -104,13 +104,13 @@ def read_schedule(text: str) -> str | None:
     return SCHEDULES[int(match["digit"]) - 2]  # the first one is Schedule II
 
 
-def judge_product(ndc: str, row: Mapping[str, str | None]) -> Judgement:
+def classify_product(ndc: str, row: Mapping[str, str | None]) -> Classification:
     """Classify a row of the FDA's ``product.txt``."""
     substance_text = row.get("SUBSTANCENAME") or ""
     generic_name = row.get("NONPROPRIETARYNAME") or ""
     brand_name = row.get("PROPRIETARYNAME") or ""
     schedule_text = (row.get("DEASCHEDULE") or "").strip()
-    suspicious_word = suspect_word(f"{substance_text};{generic_name};{brand_name}")
+    suspicious_word = find_suspect_word(f"{substance_text};{generic_name};{brand_name}")
     if not (suspicious_word or schedule_text):
         return _classify_unsuspicious_row(row, substance_text, generic_name, brand_name)
 
@@ -125,24 +125,26 @@ def judge_product(ndc: str, row: Mapping[str, str | None]) -> Judgement:
 
 def _classify_by_substances(
     ndc: str, row: Mapping[str, str | None], fda_schedule: str, substance_text: str, generic_name: str, brand_name: str
-) -> Judgement | None:
+) -> Classification | None:
     """Classify a row that may be monitored. Return None if it has neither a usable substance nor a schedule."""
     units = row.get("ACTIVE_INGRED_UNIT") or ""
-    listed_substances = substances_in(substance_text)
-    name_substances = substances_in(generic_name) or substances_in(brand_name)
+    listed_substances = find_substances(substance_text)
+    name_substances = find_substances(generic_name) or find_substances(brand_name)
     if listed_substances:
         if not fda_schedule and _HOMEOPATHIC_UNIT_PREFIX in units:
             return _classify_homeopathic(listed_substances)
         missing_name = _find_unlisted_substance(listed_substances, name_substances)
         if missing_name:
-            note = Note("disagreeing", f"its name has {missing_name}, but its substances are {substance_text.lower()}")
+            note = ProductNote(
+                "disagreeing", f"its name has {missing_name}, but its substances are {substance_text.lower()}"
+            )
             cells = _IngredientCells(f"{substance_text};{missing_name}")
             return _classify_fda_row(ndc, row, fda_schedule, cells, note)
     elif name_substances and (fda_schedule or not substance_text.strip()):
         # A kit has no substances, and some rows have a wrong one. Their strengths then belong to something else.
         substance_names = [substance.name for substance in name_substances]
-        names = read_names(generic_name) if substances_in(generic_name) else substance_names
-        note = Note("completed", f"the substance is taken from its name: {name_substances[0].name}")
+        names = parse_ingredient_names(generic_name) if find_substances(generic_name) else substance_names
+        note = ProductNote("completed", f"the substance is taken from its name: {name_substances[0].name}")
         return _classify_fda_row(ndc, row, fda_schedule, _IngredientCells(";".join(names)), note)
     elif not fda_schedule:
         return None
@@ -154,15 +156,15 @@ def _classify_by_substances(
     return _classify_fda_row(ndc, row, fda_schedule, cells)
 
 
-def judge_bulk(ndc: str, row: Mapping[str, str | None]) -> Judgement:
+def classify_bulk_product(ndc: str, row: Mapping[str, str | None]) -> Classification:
     """Classify a row of the FDA's ``unfinished_product.txt``. Its strength, a purity or a drum's content, is dropped."""
-    verdict, drug, notes = judge_product(ndc, row)
+    verdict, drug, notes = classify_product(ndc, row)
     if drug is not None:
         drug = replace(drug, composition=drug.composition._replace(strength=""), amounts=())
-    return Judgement(verdict, drug, tuple(note for note in notes if note.kind != "strength"))
+    return Classification(verdict, drug, tuple(note for note in notes if note.kind != "strength"))
 
 
-def _classify_homeopathic(substances: Sequence[Substance]) -> Judgement:
+def _classify_homeopathic(substances: Sequence[Substance]) -> Classification:
     if any(substance.drug_class == "opioid" for substance in substances):
         return _classify_as_unknown("it is a homeopathic opioid without a schedule")
     return _NOT_MONITORED
@@ -188,10 +190,10 @@ def _find_unlisted_substance(listed_substances: Sequence[Substance], name_substa
 
 def _classify_unsuspicious_row(
     row: Mapping[str, str | None], substance_text: str, generic_name: str, brand_name: str
-) -> Judgement:
+) -> Classification:
     """Classify a row without a schedule in which no word suggests a monitored substance."""
     if not substance_text.strip():
-        words = set(words_of(generic_name))
+        words = set(split_words(generic_name))
         is_over_the_counter = "OTC" in (row.get("PRODUCTTYPENAME") or "")
         is_kit_with_only_a_brand = generic_name == brand_name and not words.isdisjoint(_KIT_WORDS)
         if (is_kit_with_only_a_brand and not is_over_the_counter) or words <= _KIT_WORDS:
@@ -201,8 +203,8 @@ def _classify_unsuspicious_row(
     return _NOT_MONITORED
 
 
-def _classify_as_unknown(reason: str) -> Judgement:
-    return Judgement("unknown", None, (Note("unknown", reason),))
+def _classify_as_unknown(reason: str) -> Classification:
+    return Classification("unknown", None, (ProductNote("unknown", reason),))
 
 
 def _read_cell(row: Mapping[str, str | None], column: str) -> str:
@@ -210,8 +212,8 @@ def _read_cell(row: Mapping[str, str | None], column: str) -> str:
 
 
 def _classify_fda_row(
-    ndc: str, row: Mapping[str, str | None], fda_schedule: str, cells: _IngredientCells, *notes: Note
-) -> Judgement:
+    ndc: str, row: Mapping[str, str | None], fda_schedule: str, cells: _IngredientCells, *notes: ProductNote
+) -> Classification:
     """Classify a row as having the ingredients in ``cells``, and give the drug its NDC and name."""
     brand_name = _read_cell(row, "PROPRIETARYNAME")
     brand_suffix = _read_cell(row, "PROPRIETARYNAMESUFFIX")
@@ -219,21 +221,21 @@ def _classify_fda_row(
     form = _read_cell(row, "DOSAGEFORMNAME")
     routes = _read_cell(row, "ROUTENAME")
     fda_classes = _read_cell(row, "PHARM_CLASSES")
-    is_extended = says_extended(form, f"{brand_name} {brand_suffix} {generic_name}")
+    is_extended = indicates_extended_release(form, f"{brand_name} {brand_suffix} {generic_name}")
     verdict, drug, more_notes = _classify_formulation(fda_schedule, cells, form, routes, fda_classes, is_extended)
     if drug is not None:
         name = brand_name or generic_name or drug.composition.ingredient
         drug = replace(drug, ndc=ndc, name=name[:_NAME_CHARS_MAX])
-    return Judgement(verdict, drug, notes + more_notes)
+    return Classification(verdict, drug, notes + more_notes)
 
 
 @lru_cache(maxsize=4096)
 def _classify_formulation(
     fda_schedule: str, cells: _IngredientCells, form: str, routes: str, fda_classes: str, is_extended: bool
-) -> Judgement:
+) -> Classification:
     """Classify a product without its NDC and name. This is cached, because many companies sell the same formulation."""
     composition = read_composition(cells.substances, cells.strengths, cells.units, form)
-    substances = substances_in(cells.substances)
+    substances = find_substances(cells.substances)
     if not fda_schedule and all(substance.is_decontrolled for substance in substances):
         return _NOT_MONITORED
     fda_class = _parse_fda_class(fda_classes)
@@ -248,20 +250,20 @@ def _classify_formulation(
         for_animals=not is_any_supply,
         composition=composition,
     )
-    drug = _derive_fields(entry, route_of(form, routes), is_extended)
+    drug = _derive_fields(entry, infer_route(form, routes), is_extended)
 
     if substances:
         notes = list(_describe_differences(replace(entry, drug_class=fda_class), drug))
     else:
         text = f"the FDA gives Schedule {fda_schedule}, but {composition.ingredient} is not known as controlled"
-        notes = [Note("disagreeing", text)]
+        notes = [ProductNote("disagreeing", text)]
     fda_strength = composition.strength
     if substances and _is_strength_missing(drug):
         notes.append(_build_strength_note(fda_strength))
         drug = replace(drug, composition=drug.composition._replace(strength=""))
     elif drug.route == "transdermal" and drug.composition.strength != fda_strength and "mcg" in fda_strength:
-        notes.append(Note("corrected", f"the strength {fda_strength} is read as {drug.composition.strength}"))
-    return Judgement("monitored", drug, tuple(notes))
+        notes.append(ProductNote("corrected", f"the strength {fda_strength} is read as {drug.composition.strength}"))
+    return Classification("monitored", drug, tuple(notes))
 
 
 def _parse_fda_class(fda_classes: str) -> str:
@@ -273,7 +275,7 @@ def _parse_fda_class(fda_classes: str) -> str:
     return match[matched_group].lower()
 
 
-def typed_drug(entry: Drug) -> Judgement:
+def classify_operator_entry(entry: Drug) -> Classification:
     """Classify an entry whose schedule, class and composition are as an operator typed them.
 
     Raises:
@@ -288,31 +290,31 @@ def typed_drug(entry: Drug) -> Judgement:
         if similar_classes:
             raise WrongValue("class", f"is not known; write {similar_classes[0]} if you mean that")
     entry = replace(entry, schedule=schedule, drug_class=drug_class, amounts=None)
-    drug = completed(entry)
+    drug = complete_drug(entry)
     notes = list(_describe_differences(entry, drug))
     gap_note = _describe_gap(entry, drug)
     if gap_note is not None:
         notes.append(gap_note)
-    return Judgement("monitored", drug, tuple(notes))
+    return Classification("monitored", drug, tuple(notes))
 
 
-def _describe_gap(entry: Drug, drug: Drug) -> Note | None:
+def _describe_gap(entry: Drug, drug: Drug) -> ProductNote | None:
     """Return a note on the most important fact that is still unknown about a typed entry, if there is one."""
     if not is_identified(drug):
-        return Note("unknown", "neither its ingredient nor its class is known, so reports call it unknown")
+        return ProductNote("unknown", "neither its ingredient nor its class is known, so reports call it unknown")
     is_opioid = drug.drug_class == "opioid"
     if _is_strength_missing(drug) and (is_opioid or entry.composition.strength):
         return _build_strength_note(entry.composition.strength)
     if is_opioid and not _find_drug_substances(drug):
-        return Note("strength", f"the opioid {drug.composition.ingredient} is not known, so its dose is unknown")
+        return ProductNote("strength", f"the opioid {drug.composition.ingredient} is not known, so its dose is unknown")
     if is_opioid and drug.composition.form and not drug.route:
-        return Note("strength", f"the form {drug.composition.form} names no route, so its dose is unknown")
+        return ProductNote("strength", f"the form {drug.composition.form} names no route, so its dose is unknown")
     return None
 
 
 def _normalize_class(text: str) -> str:
     """Return our name for a typed class: ``Narcotics`` is ``opioid``, but ``non-opioid`` is ``other``."""
-    words = words_of(text)
+    words = split_words(text)
     if not {"antagonist", "antagonists", "non", "not"}.isdisjoint(words):
         return "other"
     for drug_class, synonyms in _CLASS_WORDS.items():
@@ -321,7 +323,7 @@ def _normalize_class(text: str) -> str:
     return text.strip().lower()
 
 
-def completed(drug: Drug) -> Drug:
+def complete_drug(drug: Drug) -> Drug:
     """Return the drug with every field that follows from its ingredient, strength and form.
 
     ``amounts``, the strength as numbers, is None until that has been done.
@@ -340,16 +342,16 @@ def _complete_entry(entry: Drug) -> Drug:
         drug_class=_normalize_class(entry.drug_class),
         composition=Composition(ingredient, strength, form),
     )
-    route = entry.route or route_of(form)
-    is_extended = says_extended(f"{form} {entry.release}", entry.name)
+    route = entry.route or infer_route(form)
+    is_extended = indicates_extended_release(f"{form} {entry.release}", entry.name)
     drug = _derive_fields(entry, route, is_extended)
     # A state may be stricter than the federal regulation, so a schedule that the operator may have given is never lowered.
-    return replace(drug, schedule=strictest(drug.schedule, entry.schedule))
+    return replace(drug, schedule=pick_strictest_schedule(drug.schedule, entry.schedule))
 
 
 def is_identified(drug: Drug) -> bool:
     """Return whether the class of the drug is known. A scheduled drug about which nothing else is known may be an opioid."""
-    drug = completed(drug)
+    drug = complete_drug(drug)
     if drug.drug_class in CLASSES:
         return True
     substances = _find_drug_substances(drug)
@@ -358,10 +360,10 @@ def is_identified(drug: Drug) -> bool:
     text = drug.composition.ingredient or drug.name
     if substances:
         # No known substance is scheduled, so a schedule could come from an additional, unknown ingredient.
-        return not drug.schedule or len(read_names(text)) == 1
-    if suspect_word(text):
+        return not drug.schedule or len(parse_ingredient_names(text)) == 1
+    if find_suspect_word(text):
         return False
-    return not drug.schedule or not _CLEAR_CLASSES.isdisjoint(words_of(drug.drug_class))
+    return not drug.schedule or not _CLEAR_CLASSES.isdisjoint(split_words(drug.drug_class))
 
 
 def is_gabapentinoid(drug: Drug) -> bool:
@@ -375,20 +377,20 @@ def is_buprenorphine(drug: Drug) -> bool:
 
 
 def _find_drug_substances(drug: Drug) -> tuple[Substance, ...]:
-    return substances_in(drug.composition.ingredient or drug.name)
+    return find_substances(drug.composition.ingredient or drug.name)
 
 
 def _derive_fields(entry: Drug, route: str, is_extended: bool) -> Drug:
     """Return the drug with the fields that follow from its substances. ``entry`` has its source's schedule and class."""
     ingredient, strength_text, form = entry.composition
     substances = _find_drug_substances(entry)
-    names = read_names(ingredient)
-    strengths = _validate_strengths(read_parts(ingredient, strength_text), form, route)
+    names = parse_ingredient_names(ingredient)
+    strengths = _validate_strengths(parse_ingredient_strengths(ingredient, strength_text), form, route)
     amounts = tuple(strength.amount(name) for name, strength in strengths.items())  # mg per unit, mL, gram or hour
     # Normalize the wording, unless the label says more than the parsed strengths do.
     if strengths and len(read_strength(strength_text)) == len(names):
         names = list(strengths)
-        strength_text = written([(strength.value, strength.measure) for strength in strengths.values()])
+        strength_text = format_strength([(strength.value, strength.measure) for strength in strengths.values()])
 
     is_patch = any(amount.per == "h" for amount in amounts)
     if is_patch and not route:
@@ -427,14 +429,14 @@ def _derive_schedule(
     """Return the strictest schedule of the substances, or the source's if none of them is or was controlled."""
     if not any(substance.schedule or substance.is_decontrolled for substance in substances):
         return source_schedule
-    schedules = [schedule_of(substance, names, amounts, form, source_schedule) for substance in substances]
-    return strictest(*schedules)
+    schedules = [determine_schedule(substance, names, amounts, form, source_schedule) for substance in substances]
+    return pick_strictest_schedule(*schedules)
 
 
 def _derive_class(source_class: str, substances: Sequence[Substance], names: Sequence[str]) -> str:
     """Return the class. The source's class counts if it may come from an ingredient that is not in the table."""
     classes = {substance.drug_class for substance in substances}
-    has_unknown_ingredient = not all(map(substances_in, names))
+    has_unknown_ingredient = not all(map(find_substances, names))
     has_scheduled_substance = any(substance.schedule for substance in substances)
     if not names or not substances or (has_unknown_ingredient and not has_scheduled_substance):
         classes.add(source_class)
@@ -447,7 +449,7 @@ def _derive_class(source_class: str, substances: Sequence[Substance], names: Seq
 def _is_sedative(substances: Sequence[Substance], drug_class: str) -> bool:
     if any(substance.is_sedative for substance in substances):
         return True
-    return not _SEDATIVE_CLASSES.isdisjoint(words_of(drug_class))
+    return not _SEDATIVE_CLASSES.isdisjoint(split_words(drug_class))
 
 
 def _is_hidden(substances: Sequence[Substance], schedule: str, drug_class: str) -> bool:
@@ -457,12 +459,12 @@ def _is_hidden(substances: Sequence[Substance], schedule: str, drug_class: str) 
     return all(substance.is_hidden for substance in substances)
 
 
-def _validate_strengths(strengths: Mapping[str, Part], form: str, route: str) -> dict[str, Part]:
+def _validate_strengths(strengths: Mapping[str, LabelStrength], form: str, route: str) -> dict[str, LabelStrength]:
     """Return the strengths by ingredient if a product of this form can have them, and otherwise nothing."""
-    allowed_units = None if route == "injection" else _STRENGTH_UNITS_BY_COUNTING_UNIT.get(counted_in(form))
+    allowed_units = None if route == "injection" else _STRENGTH_UNITS_BY_COUNTING_UNIT.get(infer_quantity_unit(form))
     validated = dict(strengths)
     for name, strength in strengths.items():
-        substances = substances_in(name)
+        substances = find_substances(name)
         is_opioid = any(substance.drug_class == "opioid" for substance in substances)
         is_patch = route == "transdermal" or strength.of in ("h", "day")  # ``of`` is the unit of the denominator
         if is_opioid and is_patch:
@@ -478,12 +480,12 @@ def _validate_strengths(strengths: Mapping[str, Part], form: str, route: str) ->
     return {} if _are_strengths_swapped(validated) else validated
 
 
-def _is_fentanyl_patch_rate(name: str, strength: Part) -> bool:
+def _is_fentanyl_patch_rate(name: str, strength: LabelStrength) -> bool:
     """Return whether a strength such as ``25 mcg`` or ``25 mcg/72 h`` must mean a fentanyl patch's hourly rate."""
     return name == "fentanyl" and strength.unit == "mcg" and strength.value in _PATCH_RATES and strength.of in ("", "h")
 
 
-def _are_strengths_swapped(strengths: Mapping[str, Part]) -> bool:
+def _are_strengths_swapped(strengths: Mapping[str, LabelStrength]) -> bool:
     """Return whether the strengths are not in the order of the names.
 
     A mixture has more pain reliever, and less naloxone, than it has of its main ingredient, which comes first.
@@ -499,7 +501,7 @@ def _is_too_strong_for_immediate_release(amounts: Sequence[Amount]) -> bool:
     for amount in amounts:
         if amount.per != "each":
             continue
-        for substance in substances_in(amount.ingredient):
+        for substance in find_substances(amount.ingredient):
             max_immediate_mg = substance.immediate_most
             if max_immediate_mg is not None and amount.mg > max_immediate_mg:
                 return True
@@ -511,23 +513,25 @@ def _is_strength_missing(drug: Drug) -> bool:
     return not drug.amounts and "units" not in drug.composition.strength.lower()
 
 
-def _build_strength_note(strength: str) -> Note:
+def _build_strength_note(strength: str) -> ProductNote:
     if not strength:
-        return Note("strength", "it has no strength")
-    return Note("strength", f"the strength '{strength}' is not understood or not plausible")
+        return ProductNote("strength", "it has no strength")
+    return ProductNote("strength", f"the strength '{strength}' is not understood or not plausible")
 
 
-def _describe_differences(source: Drug, drug: Drug) -> Iterator[Note]:
+def _describe_differences(source: Drug, drug: Drug) -> Iterator[ProductNote]:
     """Yield notes on how the derived schedule and class differ from those that the source gives."""
     if source.schedule != drug.schedule:
         if source.schedule:
-            yield Note("corrected", f"Schedule {source.schedule} is corrected to {drug.schedule or 'none'}")
+            yield ProductNote("corrected", f"Schedule {source.schedule} is corrected to {drug.schedule or 'none'}")
         else:
-            yield Note("completed", f"Schedule {drug.schedule} is added")
+            yield ProductNote("completed", f"Schedule {drug.schedule} is added")
     elif not drug.schedule and any(substance.schedule for substance in _find_drug_substances(drug)):
-        yield Note("disagreeing", "it has a controlled substance but no schedule; such a mixture may be exempt")
+        yield ProductNote("disagreeing", "it has a controlled substance but no schedule; such a mixture may be exempt")
     if source.drug_class != drug.drug_class:
         if source.drug_class:
-            yield Note("corrected", f"the class {source.drug_class} is corrected to {drug.drug_class or 'other'}")
+            yield ProductNote(
+                "corrected", f"the class {source.drug_class} is corrected to {drug.drug_class or 'other'}"
+            )
         else:
-            yield Note("completed", f"the class {drug.drug_class} is added")
+            yield ProductNote("completed", f"the class {drug.drug_class} is added")

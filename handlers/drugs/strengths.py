@@ -11,10 +11,10 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
-from handlers.drugs.forms import counted_in
-from handlers.drugs.ingredients import factors, mme_of_unit
-from handlers.drugs.products import completed
-from handlers.drugs.table import entry_digits
+from handlers.drugs.forms import infer_quantity_unit
+from handlers.drugs.ingredients import compute_mme_per_unit, load_mme_factors
+from handlers.drugs.products import complete_drug
+from handlers.drugs.table import normalize_package_or_product_code
 from messages.errors import FieldFault, Invalid
 from messages.files.tables import Layout, Row, Table
 from messages.values.identifiers import NDC_DIGITS
@@ -26,19 +26,21 @@ _MIN_STRENGTH: Final = Decimal("0.000001")
 _MAX_STRENGTH: Final = Decimal(1_000_000)
 
 
-def strengths_of(table: Table, *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:
+def parse_strengths_table(table: Table, *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:
     """Return the composition of each NDC in a table with the layout ``STRENGTHS``."""
     return dict(_parse_row(row, table.width, ndc_digits) for row in table)
 
 
-def with_strengths(known: Mapping[str, Drug], strengths: Mapping[str, Composition]) -> tuple[list[Drug], list[str]]:
+def apply_strengths(
+    monitored_drugs: Mapping[str, Drug], strengths: Mapping[str, Composition]
+) -> tuple[list[Drug], list[str]]:
     """Return the drugs that get a new strength, and the NDCs that match no drug.
 
-    ``known`` has the monitored drugs by NDC. A package's strength takes precedence over its product's.
+    ``monitored_drugs`` has the monitored drugs by NDC. A package's strength takes precedence over its product's.
     """
-    drugs = dict(known)
-    for ndc in strengths.keys() - known.keys():
-        product = known.get(ndc[:-PACKAGE_DIGITS])
+    drugs = dict(monitored_drugs)
+    for ndc in strengths.keys() - monitored_drugs.keys():
+        product = monitored_drugs.get(ndc[:-PACKAGE_DIGITS])
         if product is not None:  # the package needs an entry of its own, to hold its strength
             drugs[ndc] = replace(product, ndc=ndc)
 
@@ -46,12 +48,12 @@ def with_strengths(known: Mapping[str, Drug], strengths: Mapping[str, Compositio
     for ndc, drug in drugs.items():
         product_ndc = ndc[:-PACKAGE_DIGITS]
         new_composition = strengths.get(ndc)
-        if new_composition is None and not _has_own_strength(drug, known.get(product_ndc)):
+        if new_composition is None and not _has_own_strength(drug, monitored_drugs.get(product_ndc)):
             new_composition = strengths.get(product_ndc)
         if new_composition is not None:
             composition = _merge_compositions(drug.composition, new_composition)
             # Without ``amounts``, the strength as numbers, everything that depends on the composition is derived again.
-            changed_drugs.append(completed(replace(drug, composition=composition, amounts=None)))
+            changed_drugs.append(complete_drug(replace(drug, composition=composition, amounts=None)))
 
     product_ndcs = {ndc[:-PACKAGE_DIGITS] for ndc in drugs}
     unmatched_ndcs = strengths.keys() - drugs.keys() - product_ndcs
@@ -67,12 +69,12 @@ def _merge_compositions(old: Composition, new: Composition) -> Composition:
     """Return the new composition, but keep the label's wording (``10/325 mg``) if it means the same amount of the same opioid."""
     old_opioid, _, _ = old.ingredient.partition("/")
     if old_opioid == new.ingredient:
-        old_mme = mme_of_unit(old.ingredient, old.strength)  # morphine milligram equivalents
-        new_mme = mme_of_unit(new.ingredient, new.strength)
+        old_mme = compute_mme_per_unit(old.ingredient, old.strength)  # morphine milligram equivalents
+        new_mme = compute_mme_per_unit(new.ingredient, new.strength)
         if old_mme == new_mme:
             return old
     strength = new.strength
-    if counted_in(old.form) == "mL" and strength.endswith("mg"):
+    if infer_quantity_unit(old.form) == "mL" and strength.endswith("mg"):
         strength += "/mL"
     return Composition(new.ingredient, strength, old.form)
 
@@ -82,12 +84,14 @@ def _parse_row(row: Row, column_count: int, ndc_digits: int) -> tuple[str, Compo
     line, (ndc_text, ingredient_text, strength_text), is_complete = row
     if not is_complete:
         raise _build_error(line, "columns", f"must have {column_count} columns, and end with a line break")
-    ndc = entry_digits(ndc_text, ndc_digits)
+    ndc = normalize_package_or_product_code(ndc_text, ndc_digits)
     if ndc is None:
         text = f"must have {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of a product"
         raise _build_error(line, "ndc", f"{text}; write hyphens, so that a spreadsheet keeps the zeros")
     ingredient = "_".join(ingredient_text.lower().split())
-    accepted_ingredients = factors()  # the opioids with a conversion factor, such as "morphine" and "fentanyl_patch"
+    accepted_ingredients = (
+        load_mme_factors()
+    )  # the opioids with a conversion factor, such as "morphine" and "fentanyl_patch"
     if ingredient not in accepted_ingredients:
         raise _build_error(line, "ingredient", f"must be one of {', '.join(sorted(accepted_ingredients))}")
     strength = _parse_strength(strength_text)

@@ -28,7 +28,7 @@ _LOOKALIKE: Final = re.compile(r"[a-z]+[- ]like\b")
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
+class ScheduleException:
     """An exception: a kind of product whose schedule differs from that of its substance.
 
     Attributes:
@@ -66,7 +66,7 @@ class Substance:
     name: str
     schedule: str
     drug_class: str
-    cases: tuple[Case, ...]
+    cases: tuple[ScheduleException, ...]
     exempt_with: frozenset[str]
     plausible: Mapping[str, Sequence[Decimal]]
     immediate_most: Decimal | None
@@ -110,7 +110,7 @@ def _load_substances() -> Mapping[str, Substance]:
                 name=name,
                 schedule=group.get("schedule", ""),
                 drug_class=group.get("class", ""),
-                cases=tuple(Case(**case) for case in table["cases"].get(name, ())),
+                cases=tuple(ScheduleException(**case) for case in table["cases"].get(name, ())),
                 exempt_with=frozenset(table["exempt_with"].get(name, "").split()),
                 plausible=table["plausible"].get(name, {}),
                 immediate_most=table["immediate_most"].get(name),
@@ -120,7 +120,7 @@ def _load_substances() -> Mapping[str, Substance]:
     return substances | synonyms
 
 
-def words_of(text: str) -> list[str]:
+def split_words(text: str) -> list[str]:
     """Return the words of a name in lowercase, without phrases such as ``insulin-like``."""
     text = text.lower()
     if "like" in text:
@@ -129,10 +129,10 @@ def words_of(text: str) -> list[str]:
 
 
 @lru_cache(maxsize=4096)
-def substances_in(text: str) -> tuple[Substance, ...]:
+def find_substances(text: str) -> tuple[Substance, ...]:
     """Return the substances of the table that a text names, in order and without duplicates."""
     substances = _load_substances()
-    matches = [substances[word] for word in words_of(text) if word in substances]
+    matches = [substances[word] for word in split_words(text) if word in substances]
     return tuple(dict.fromkeys(matches))
 
 
@@ -155,22 +155,24 @@ def _is_suspect(word: str) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def suspect_word(text: str) -> str:
+def find_suspect_word(text: str) -> str:
     """Return the first word of the text that names or suggests a monitored substance, or an empty string."""
-    return next(filter(_is_suspect, words_of(text)), "")
+    return next(filter(_is_suspect, split_words(text)), "")
 
 
 def is_harmless(text: str) -> bool:
     """Return whether the text names a substance that only looks controlled, such as loperamide."""
-    return not _load_suspect_vocabulary().harmless_words.isdisjoint(words_of(text))
+    return not _load_suspect_vocabulary().harmless_words.isdisjoint(split_words(text))
 
 
-def strictest(*schedules: str) -> str:
+def pick_strictest_schedule(*schedules: str) -> str:
     """Return the strictest of these schedules, or an empty string if none of them is a schedule."""
     return next((schedule for schedule in SCHEDULES if schedule in schedules), "")
 
 
-def schedule_of(substance: Substance, names: Sequence[str], amounts: Sequence[Amount], form: str, listed: str) -> str:
+def determine_schedule(
+    substance: Substance, names: Sequence[str], amounts: Sequence[Amount], form: str, listed: str
+) -> str:
     """Return the schedule that a substance gives to a product.
 
     Args:
@@ -182,10 +184,10 @@ def schedule_of(substance: Substance, names: Sequence[str], amounts: Sequence[Am
             strength leave open.
     """
     if not listed:
-        ingredient_words = words_of(" ".join(names))
+        ingredient_words = split_words(" ".join(names))
         if not substance.exempt_with.isdisjoint(ingredient_words):
             return ""
-    own_amounts = (amount for amount in amounts if substance in substances_in(amount.ingredient))
+    own_amounts = (amount for amount in amounts if substance in find_substances(amount.ingredient))
     strength = next(own_amounts, None)
     is_mixture = _is_mixture(substance, names)
     for case in substance.cases:
@@ -205,7 +207,7 @@ def schedule_of(substance: Substance, names: Sequence[str], amounts: Sequence[Am
 def _is_mixture(substance: Substance, ingredients: Sequence[str]) -> bool:
     """Return whether there is another ingredient that is neither an opioid nor in Schedule II."""
     for ingredient in ingredients:
-        others = substances_in(ingredient)
+        others = find_substances(ingredient)
         if substance in others:
             continue
         if all(other.drug_class != "opioid" and other.schedule != "II" for other in others):

@@ -12,7 +12,14 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from handlers.drugs.products import Judgement, WrongValue, judge_bulk, judge_product, read_schedule, typed_drug
+from handlers.drugs.products import (
+    Classification,
+    WrongValue,
+    classify_bulk_product,
+    classify_operator_entry,
+    classify_product,
+    read_schedule,
+)
 from messages.errors import Invalid
 from messages.files.tables import Layout, Row, Table, all_faults, fault, not_whole
 from messages.values.identifiers import NDC_DIGITS, is_digits, normalise_ndc
@@ -110,9 +117,9 @@ class DrugFiles:
         table = Table(lines, (_PRODUCTS, _PACKAGES, _CSV, _LABELERS), is_sheet=is_sheet)
         if table.layout is _PRODUCTS and _is_unfinished(table):
             self.bulk = self.bulk or DrugFiles(self.ndc_digits)
-            self.bulk._read_products(table, file, judge_bulk)
+            self.bulk._read_products(table, file, classify_bulk_product)
         elif table.layout is _PRODUCTS:
-            self._read_products(table, file, judge_product)
+            self._read_products(table, file, classify_product)
         elif table.layout is _LABELERS:
             self.corrections |= _read_labelers(table, self.ndc_digits)
         elif table.layout is _PACKAGES:
@@ -123,13 +130,15 @@ class DrugFiles:
         else:
             self.corrections |= self._read_csv(table, file, self.remarks)
 
-    def _read_products(self, table: Table, file: str, classify: Callable[[str, Mapping[str, str]], Judgement]) -> None:
+    def _read_products(
+        self, table: Table, file: str, classify: Callable[[str, Mapping[str, str]], Classification]
+    ) -> None:
         """Sort each row of one of the FDA's product files into ``products``, ``unjudged`` or ``unmonitored``."""
         columns = _PRODUCTS.columns
         is_current_by_ndc: dict[str, bool] = {}
         for line, cells, is_complete in table:
             row = dict(zip(columns, cells, strict=True))
-            ndc = product_digits(row["PRODUCTNDC"], self.ndc_digits)
+            ndc = normalize_product_code(row["PRODUCTNDC"], self.ndc_digits)
             name = (row["PROPRIETARYNAME"] or row["NONPROPRIETARYNAME"])[:_NAME_CHARS_MAX]
             if ndc is None or not is_complete:
                 text = _explain_unreadable_row(table, is_complete=is_complete)
@@ -167,7 +176,7 @@ class DrugFiles:
     def _report_conflict(self, chosen: Drug, dropped: Drug, file: str, line: int) -> None:
         """Add a remark if two listings of a product differ in schedule or strength."""
         if (chosen.schedule, chosen.amounts) != (dropped.schedule, dropped.amounts):
-            text = f"It is listed twice. We took {described(chosen)}, not {described(dropped)}."
+            text = f"It is listed twice. We took {describe_drug(chosen)}, not {describe_drug(dropped)}."
             self.remarks.append(Remark("disagreeing", chosen.ndc, chosen.name, chosen.schedule, text, file, line))
 
     def _read_csv(self, table: Table, file: str, remarks: list[Remark]) -> dict[str, Drug]:
@@ -199,7 +208,9 @@ class DrugFiles:
         return drugs
 
 
-def _build_remarks(judgement: Judgement, ndc: str, name: str, schedule_text: str, file: str, line: int) -> list[Remark]:
+def _build_remarks(
+    judgement: Classification, ndc: str, name: str, schedule_text: str, file: str, line: int
+) -> list[Remark]:
     """Turn the notes on one of the FDA's rows into remarks. A row that gave no drug is reported as left out."""
     drug = judgement.drug
     schedule = drug.schedule if drug else read_schedule(schedule_text)
@@ -222,7 +233,7 @@ def _read_labelers(table: Table, ndc_digits: int) -> dict[str, Drug]:
     for line, (code,), is_complete in table:
         if not is_complete:
             errors.append(not_whole(line, table.width))
-        elif labeler := labeler_digits(code, ndc_digits):
+        elif labeler := normalize_labeler_code(code, ndc_digits):
             devices[labeler] = device_of(labeler)
         else:
             errors.append(fault(line, "device_labeler", "must be the first group of an NDC, such as 08290"))
@@ -231,7 +242,7 @@ def _read_labelers(table: Table, ndc_digits: int) -> dict[str, Drug]:
     return devices
 
 
-def labeler_digits(code: str, ndc_digits: int = NDC_DIGITS) -> str | None:
+def normalize_labeler_code(code: str, ndc_digits: int = NDC_DIGITS) -> str | None:
     """Return the prefix of all NDCs of a labeler, or None if the code is not valid. Leading zeros may be missing."""
     labeler_width = ndc_digits - _PRODUCT_WIDTH - PACKAGE_DIGITS
     # Pharmacies send these for products without an NDC.
@@ -241,7 +252,7 @@ def labeler_digits(code: str, ndc_digits: int = NDC_DIGITS) -> str | None:
     return code.zfill(labeler_width)
 
 
-def product_digits(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:
+def normalize_product_code(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:
     """Return the prefix of all packages of a labeler and product code (``0093-0058``), or None if it is no such code."""
     labeler, _, product = ndc.partition("-")
     labeler_width = ndc_digits - _PRODUCT_WIDTH - PACKAGE_DIGITS
@@ -254,14 +265,14 @@ def product_digits(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:
     return labeler.zfill(labeler_width) + product.zfill(_PRODUCT_WIDTH)
 
 
-def entry_digits(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:
+def normalize_package_or_product_code(ndc: str, ndc_digits: int = NDC_DIGITS) -> str | None:
     """Return the digits of a package or product code that an operator typed, or None if it is neither."""
     if len(ndc) == ndc_digits - PACKAGE_DIGITS and is_digits(ndc):
         return ndc
-    return product_digits(ndc, ndc_digits) if ndc.count("-") == 1 else normalise_ndc(ndc, ndc_digits)
+    return normalize_product_code(ndc, ndc_digits) if ndc.count("-") == 1 else normalise_ndc(ndc, ndc_digits)
 
 
-def described(drug: Drug) -> str:
+def describe_drug(drug: Drug) -> str:
     """Return the name, schedule, class and composition of a drug in one line."""
     schedule = f"Schedule {drug.schedule}" if drug.schedule else ""
     composition = " ".join(filter(None, drug.composition))
@@ -284,13 +295,13 @@ def _explain_unreadable_row(table: Table, *, is_complete: bool) -> str:
     return f"The row does not have {table.width} columns. Is there a tab or a line end inside a value?"
 
 
-def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Judgement:
+def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Classification:
     """Validate and classify one row of a CSV, or raise ``Invalid``."""
     if not row.is_whole:  # it has the wrong number of columns, or is cut off
         raise not_whole(row.line, column_count)
     cells = [" ".join(cell.split()) for cell in row.cells]
     ndc_text, name, schedule, drug_class, monitoring_text, for_animals_text, ingredient, strength, form = cells
-    ndc = entry_digits(ndc_text, ndc_digits)
+    ndc = normalize_package_or_product_code(ndc_text, ndc_digits)
     if ndc is None:
         text = (
             f"must be an NDC of {ndc_digits} digits, or the {ndc_digits - PACKAGE_DIGITS} of labeler and product; "
@@ -315,6 +326,6 @@ def _parse_csv_row(row: Row, column_count: int, ndc_digits: int) -> Judgement:
         composition=Composition(_normalize_text(ingredient), strength, _normalize_text(form)),
     )
     try:
-        return typed_drug(drug)
+        return classify_operator_entry(drug)
     except WrongValue as error:
         raise fault(row.line, error.column, error.text) from None

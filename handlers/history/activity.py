@@ -13,17 +13,17 @@ from datetime import date, datetime
 from typing import Final, NamedTuple
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, public_key, sealed_answer
-from handlers.history.permission import Asker, are_own, check_question
-from handlers.history.release import release_again, report_request, send_report
+from handlers.history.answers import answer, sealed_answer, validate_reply_key
+from handlers.history.permission import Asker, match_prescriber_names, validate_request
+from handlers.history.release import build_report_request, release_again, send_report
 from handlers.history.report import list_fills
-from handlers.history.requests import find_known, new_request, store
-from handlers.history.supplies import FILLS_MAX, Dispensed, dispensed_by, shown_to
+from handlers.history.requests import find_existing_request, new_request, store
+from handlers.history.supplies import FILLS_MAX, Dispensed, build_fills_from_rows, filter_visible_fills
 from handlers.outcomes import Done, Refuse
-from handlers.patients.search import persons_of
+from handlers.patients.search import resolve_patient_ids
 from handlers.registry import handles
 from handlers.reviews.attribution import attribute_rows
-from handlers.reviews.projection import record_in
+from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
 from handlers.rights.patients import reader_of
 from handlers.rights.refused_queries import note_refusal
@@ -53,17 +53,17 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
     """Return the newest fills of the period. If there are too many, the answer says for which days to ask next."""
     message = context.message
     try:
-        public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+        validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
         asker, numbers = await _check_may_list(context)
         subject_type = "pharmacy" if message.pharmacy else "prescriber"
         subject = f"{subject_type} {' '.join(sorted(numbers))}"
         draft = replace(new_request(context, asker), subject=subject, reason=message.reason or "")
-        existing = await find_known(context, draft)
+        existing = await find_existing_request(context, draft)
         if existing is not None:  # The message repeats an earlier request.
             return await release_again(context, asker, existing)
         newest = await _read_newest_fills(context, numbers, asker.period)
-        all_fills = await dispensed_by(context.tx, newest.rows, context.policy, context.today)
-        visible_fills = shown_to(all_fills, is_administrator=asker.sees == "administrator")
+        all_fills = await build_fills_from_rows(context.tx, newest.rows, context.policy, context.today)
+        visible_fills = filter_visible_fills(all_fills, is_administrator=asker.sees == "administrator")
         if asker.sees != "administrator":
             await _check_own_numbers(context, visible_fills)
     except Refuse as refusal:
@@ -79,11 +79,13 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
         last_omitted_day = newest.first_day - DAY
         advice = f"These are the newest fills. For the others, ask for the days until {last_omitted_day:%B %-d, %Y}."
         asker = replace(asker, period=Period(from_on=newest.first_day, to_on=asker.period.to_on))
-    report_parameters = await report_request(context, asker, request)
+    report_parameters = await build_report_request(context, asker, request)
     report = await list_fills(
         context.tx, report_parameters, visible_fills, context.policy, now=context.now, complete_to=newest.complete_to
     )
-    patient_ids = await persons_of(context.tx, {(fill.record.patient_key, fill.record.zip) for fill in visible_fills})
+    patient_ids = await resolve_patient_ids(
+        context.tx, {(fill.record.patient_key, fill.record.zip) for fill in visible_fills}
+    )
     return await send_report(context, asker, request, report, list(patient_ids.values()), advice)
 
 
@@ -107,16 +109,16 @@ async def _check_may_list(context: HandlerContext[HistoryActivityRequested]) -> 
             numbers = set(await reviews.numbers_of(context.tx, actor.account_id))
         if not numbers:
             raise Refuse("no_numbers", "This user has no number as a prescriber (rule 102).", field="requester")
-    period = await check_question(context, days=_DEFAULT_PERIOD_DAYS)
+    period = await validate_request(context, days=_DEFAULT_PERIOD_DAYS)
     return Asker(actor, access_level, period), numbers
 
 
 async def _check_own_numbers(context: HandlerContext[HistoryActivityRequested], dispensed: Sequence[Dispensed]) -> None:
     """Refuse if pharmacies mostly name another prescriber under one of the user's numbers (rule 102)."""
-    name_matches = await are_own(context.tx, context.message.requester, [fill.row for fill in dispensed])
+    name_matches = await match_prescriber_names(context.tx, context.message.requester, [fill.row for fill in dispensed])
     votes: Counter[str] = Counter()
     for fill, has_own_name in zip(dispensed, name_matches, strict=True):
-        reported_number = record_in(fill.row).prescriber  # Each number is judged alone, as it was reported.
+        reported_number = read_patient_record(fill.row).prescriber  # Each number is judged alone, as it was reported.
         votes[reported_number] += 1 if has_own_name else -1
     if min(votes.values(), default=0) < 0:
         text = (
@@ -139,7 +141,7 @@ async def _read_prescriber_fills(tx: Transaction, numbers: Collection[str], peri
     """Return the newest fills under a prescriber's numbers, and those that are the prescriber's by NPI (rule 21)."""
 
     async def select_own_rows(rows: Sequence[Row]) -> Sequence[Row]:
-        records = await attribute_rows(tx, [record_in(row) for row in rows], rows)
+        records = await attribute_rows(tx, [read_patient_record(row) for row in rows], rows)
         return [row for record, row in zip(records, rows, strict=True) if record.prescriber in numbers]
 
     by_npi = fills.NpiSearch(await prescriber_numbers.find_unregistered_numbers(tx, numbers), select_own_rows)

@@ -16,7 +16,7 @@ from joserfc.jwk import ECKey
 from pydantic import JsonValue
 
 from handlers.context import HandlerContext
-from handlers.history.copies import copy_of, open_copy
+from handlers.history.copies import encrypt_copy, open_copy
 from handlers.history.sealing import read_public_key, seal
 from handlers.outcomes import Done, Refuse
 from messages.errors import Invalid, Misconfigured
@@ -27,7 +27,7 @@ from store.history.requests import Copy, Request
 
 
 @lru_cache(maxsize=256)  # A key is read when it is checked, and again for the reply.
-def public_key(answer_key: AnswerKey) -> ECKey:
+def validate_reply_key(answer_key: AnswerKey) -> ECKey:
     """Return the key to which the answer is encrypted.
 
     Raises:
@@ -107,7 +107,7 @@ def _explain_unreadable_copy(copy: Copy) -> Refuse:
 
 
 async def _store_copy(context: HandlerContext[Any], request_id: str, reply_json: str, record: str) -> Done:
-    copy = copy_of(reply_json, request_id, context.programme.report_keys, now=context.now)
+    copy = encrypt_copy(reply_json, request_id, context.programme.report_keys, now=context.now)
     await requests.keep_copy(context.tx, copy, seq=context.seq)
     return Done(record=record)
 
@@ -117,4 +117,4 @@ async def sealed_answer(context: HandlerContext[Any]) -> Mapping[str, JsonValue]
     copy = await requests.copy_of_message(context.tx, context.seq)
     assert copy is not None, "the handler stored it"
     reply_json = open_copy(copy, context.programme.report_keys)
-    return {"request_id": copy.request_id, "sealed": seal(reply_json, public_key(context.message.answer_key))}
+    return {"request_id": copy.request_id, "sealed": seal(reply_json, validate_reply_key(context.message.answer_key))}

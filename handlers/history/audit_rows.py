@@ -15,10 +15,10 @@ from itertools import chain
 from handlers.history.completeness import completeness
 from handlers.history.treating import numbers_in_fills
 from handlers.patients.keys import KEY_DIGITS
-from handlers.patients.names import repaired
-from handlers.patients.namesakes import Entry
-from handlers.patients.persons import Known, entries_of, known_with
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.names import repair_encoding
+from handlers.patients.namesakes import ParsedRecord
+from handlers.patients.persons import LoadedPatient, load_patients_with_unprojected, select_patient_records
+from handlers.patients.unprojected_records import UnprojectedRecords
 from messages.history import Animal
 from messages.history_report import AuditedAct, AuditedSearch, OwnFills, Similar
 from store.accounts import accounts
@@ -42,9 +42,11 @@ async def audited_searches(
     has_backlog = await unprocessed.oldest_at(tx) is not None
     if not has_backlog:
         has_backlog = (await completeness(tx, None, now)).is_doubtful
-    unprojected = Unread(tx)  # The newest records, which are not yet indexed by patient.
+    unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient.
     patient_keys = {patient_id[:KEY_DIGITS] for patient_id in chain(queried_ids, *patients_by_search.values())}
-    patients = await known_with(unprojected, patient_keys)  # The persons under these keys, each with their records.
+    patients = await load_patients_with_unprojected(
+        unprojected, patient_keys
+    )  # The persons under these keys, each with their records.
     clinician_ids = {_get_clinician_id(search) for search in patients_by_search}
     numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
     has_all_records = not has_backlog and unprojected.complete_to is None
@@ -52,7 +54,7 @@ async def audited_searches(
     own_fills = {}
     for search, patient_ids in patients_by_search.items():
         numbers = numbers_by_clinician[_get_clinician_id(search)]
-        records = entries_of(patient_ids, patients)
+        records = select_patient_records(patient_ids, patients)
         own_fills[search] = _classify_own_fills(numbers, records, has_all_records=has_all_records)
     return tuple(_describe_search(search, users, patients, own_fills.get(search)) for search in found)
 
@@ -86,7 +88,7 @@ def _get_clinician_id(search: Search) -> str:
     return search.on_behalf_of or search.requester_id
 
 
-def _classify_own_fills(numbers: Numbers, records: Sequence[Entry], *, has_all_records: bool) -> OwnFills:
+def _classify_own_fills(numbers: Numbers, records: Sequence[ParsedRecord], *, has_all_records: bool) -> OwnFills:
     """Return whether a patient's records have one of a user's numbers."""
     columns = ("prescriber_dea", "prescriber_npi", "dispenser")
     reported_numbers = {record.row[column] for record in records for column in columns}
@@ -116,7 +118,7 @@ def typed_names(search: Search) -> list[Similar]:
 
 
 def _describe_search(
-    search: Search, users: Mapping[str, Account], patients: Sequence[Known], own_fills: OwnFills | None
+    search: Search, users: Mapping[str, Account], patients: Sequence[LoadedPatient], own_fills: OwnFills | None
 ) -> AuditedSearch:
     user = users.get(search.requester_id)
     supervisor = users.get(search.on_behalf_of)
@@ -157,15 +159,15 @@ def _get_audited_user_id(search: Search) -> str:
     return search.subject if search.act == "user_audit" else ""
 
 
-def _describe_queried_patient(search: Search, patients: Sequence[Known]) -> list[Similar]:
+def _describe_queried_patient(search: Search, patients: Sequence[LoadedPatient]) -> list[Similar]:
     """Return the patient of a query as the newest fill names them, or nothing if there is no fill."""
-    records = entries_of([search.patient_id], patients)
+    records = select_patient_records([search.patient_id], patients)
     if not records:
         return []
     newest_row = records[-1].row
     patient = Similar(
-        first_name=repaired(newest_row["patient_first_name"]),
-        last_name=repaired(newest_row["patient_last_name"]),
+        first_name=repair_encoding(newest_row["patient_first_name"]),
+        last_name=repair_encoding(newest_row["patient_last_name"]),
         date_of_birth=date.fromisoformat(newest_row["patient_born_on"]),
     )
     return [patient]

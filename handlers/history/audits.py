@@ -11,9 +11,9 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, public_key, sealed_answer
+from handlers.history.answers import answer, sealed_answer, validate_reply_key
 from handlers.history.audit_rows import audited_searches
-from handlers.history.oversight import searches_for
+from handlers.history.oversight import find_patient_searches
 from handlers.history.permission import check_may_audit
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
@@ -42,7 +42,7 @@ _INCOMPLETE: Final = (
 async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     """Return the searches by a user and for that user. The id may have no account, as when FHIR refused a stranger."""
     message = context.message
-    public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+    validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_may_audit(context)
     user_searches = await searches.by_user(
         context.tx, message.account_id, _calculate_page_span(context), limit=_PAGE + 1
@@ -65,7 +65,7 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
 async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Done:
     """Return the searches for a patient, or the persons to choose from. Either answer is recorded."""
     message = context.message
-    public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+    validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_may_audit(context)
     search = PatientSearch(context.tx)
     candidates, selection = await _find_patient(search, message)
@@ -78,7 +78,9 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
     patient_ids = [match.patient_id for match in selected]
     patient_searches = []
     if not must_choose:
-        patient_searches = await searches_for(context.tx, message.patient, patient_ids, _calculate_page_span(context))
+        patient_searches = await find_patient_searches(
+            context.tx, message.patient, patient_ids, _calculate_page_span(context)
+        )
     audit = await _build_page(context, patient_searches, patient_ids, persons=tuple(persons))
     await searches.note_audit(
         context.tx,

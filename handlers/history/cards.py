@@ -14,7 +14,7 @@ from typing import Final
 from pydantic import JsonValue
 
 from handlers.context import HandlerContext
-from handlers.history.answers import public_key
+from handlers.history.answers import validate_reply_key
 from handlers.history.permission import check_can_answer
 from handlers.history.sealing import seal
 from handlers.outcomes import DONE, Done, Refuse
@@ -92,14 +92,14 @@ async def validity(context: HandlerContext[CardChecked]) -> Mapping[str, JsonVal
         card="valid" if is_valid else "not valid",
         text=None if is_valid or await cards.has_any(context.tx) else _NO_ROSTER,
     )
-    sealed = seal(reply.model_dump_json(exclude_none=True), public_key(message.answer_key))
+    sealed = seal(reply.model_dump_json(exclude_none=True), validate_reply_key(message.answer_key))
     return {"request_id": message.request_id, "sealed": sealed}
 
 
 @handles(CardChecked, private_answer=validity)
 async def checked(context: HandlerContext[CardChecked]) -> Done:
     """Check that the answer can be sent. The answer is made after the commit."""
-    public_key(context.message.answer_key)
+    validate_reply_key(context.message.answer_key)
     check_can_answer(context)
     return DONE
 

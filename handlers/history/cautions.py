@@ -10,9 +10,9 @@ from collections.abc import Collection, Mapping, Sequence
 from datetime import date
 from typing import Final
 
-from handlers.history.supplies import Dispensed, Dispensings
-from handlers.patients.namesakes import stray_animal_in
-from handlers.reviews.assessment import Assessed, Span, lacks_dose
+from handlers.history.supplies import Dispensed, PatientFills
+from handlers.patients.namesakes import read_stray_animal_name
+from handlers.reviews.assessment import RuleAssessment, Span, lacks_dose
 from messages.history_report import Caution, Fill, HistoryReport, Similar
 from store.reviews.treatments import RecordKey
 
@@ -91,7 +91,7 @@ def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:
     """Return a caution for every reader if a person's fills name an animal. ``found`` has the fills in the report's order."""
     names_by_line = {}
     for line_number, fill in enumerate(found, start=1):
-        animal_name = stray_animal_in(fill.row, fill.original)
+        animal_name = read_stray_animal_name(fill.row, fill.original)
         if animal_name:
             names_by_line[line_number] = animal_name
     if not names_by_line:
@@ -106,7 +106,7 @@ def about_animals(found: Sequence[Dispensed]) -> tuple[Caution, ...]:
     return (Caution(code="possible_animal", text=text, fills=line_numbers),)
 
 
-def about_switch(first_day: date, today: date) -> tuple[Caution, ...]:
+def about_cutover(first_day: date, today: date) -> tuple[Caution, ...]:
     """Return a caution for every reader while pharmacies still report to the earlier system."""
     if today >= first_day:
         return ()
@@ -117,7 +117,7 @@ def about_switch(first_day: date, today: date) -> tuple[Caution, ...]:
     return (Caution(code="before_first_day", text=text),)
 
 
-def about_missing(read: Dispensings, similar: Sequence[Similar]) -> list[Caution]:
+def about_missing(read: PatientFills, similar: Sequence[Similar]) -> list[Caution]:
     """Return the reasons why a patient may have fills besides those in ``read``. ``similar`` may be the same patient."""
     cautions = []
     if any(person.likeness != "weak" for person in similar):
@@ -131,7 +131,7 @@ def about_missing(read: Dispensings, similar: Sequence[Similar]) -> list[Caution
 
 def about_patient(
     report: HistoryReport,
-    assessed: Sequence[Assessed],
+    assessed: Sequence[RuleAssessment],
     numbers: Mapping[RecordKey, int],
     missing: Sequence[Caution],
     span: Span,
@@ -160,7 +160,7 @@ def about_patient(
 
 
 def _warn_of_unknown_doses(
-    earlier_cautions: Sequence[Caution], results: Sequence[Assessed], line_numbers: Mapping[RecordKey, int]
+    earlier_cautions: Sequence[Caution], results: Sequence[RuleAssessment], line_numbers: Mapping[RecordKey, int]
 ) -> list[Caution]:
     """Return a caution about the fills that a risk rule could not assess, unless another caution already explains why."""
     flagged_lines = {line for caution in earlier_cautions if caution.code in _TEXT_BY_FLAG for line in caution.fills}

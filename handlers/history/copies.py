@@ -17,7 +17,7 @@ from store.history.requests import Copy
 _NONCE_BYTES = 12
 
 
-def copy_of(answer: str, request_id: str, keys: Mapping[str, bytes], *, now: datetime) -> Copy:
+def encrypt_copy(answer: str, request_id: str, keys: Mapping[str, bytes], *, now: datetime) -> Copy:
     """Return the answer as it is stored: packed, then encrypted with AES-256-GCM.
 
     Raises:

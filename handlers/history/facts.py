@@ -15,10 +15,10 @@ from typing import Final
 from handlers.drugs.products import is_buprenorphine, is_gabapentinoid
 from handlers.history.supplies import Dispensed
 from handlers.patients.keys import Person, patient_key
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.program.dates import counted
-from handlers.reviews.assessment import Assessed, Span
-from handlers.reviews.projection import record_in
+from handlers.reviews.assessment import RuleAssessment, Span
+from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
 from messages.asap.fields import ANIMAL
 from messages.history_report import Fact, Fill
@@ -37,7 +37,7 @@ _Describer = Callable[[Collection[_Drug]], str]
 """Describes a combination among drugs that are used at the same time, or returns an empty string if it is not there."""
 
 
-def facts_of(found: Sequence[Dispensed], fills: Sequence[Fill], span: Span) -> list[Fact]:
+def find_drug_combinations(found: Sequence[Dispensed], fills: Sequence[Fill], span: Span) -> list[Fact]:
     """Return a fact for each risky combination of drugs, with the last day within the span on which it was in use.
 
     ``fills`` are the report's lines for the dispensations in ``found``, in the same order.
@@ -67,7 +67,7 @@ def facts_of(found: Sequence[Dispensed], fills: Sequence[Fill], span: Span) -> l
     return facts
 
 
-def about_dose(mme: Assessed, span: Span, threshold: float) -> list[Fact]:
+def about_dose(mme: RuleAssessment, span: Span, threshold: float) -> list[Fact]:
     """Return a fact about the last daily MME of 50 or more, unless it reached the threshold and so has an indicator."""
     # A level is a run of days with the same daily dose. The levels are oldest first.
     last_level = next((level for level in reversed(mme.levels) if level.value >= _CAREFUL_MME), None)
@@ -83,7 +83,7 @@ async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) 
     """Return a fact if animals have fills under the patient's name and birth date. ``owner`` has the patient's name variants."""
     # A record may give the animal's sex instead of the owner's, so every sex is tried.
     animal_keys = {patient_key(variant._replace(gender=sex, species=ANIMAL)) for variant in owner for sex in _SEX_CODES}
-    unprojected = Unread(tx)  # The newest records, which are not yet indexed by patient key.
+    unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient key.
     await unprojected.read(variant.born_on for variant in owner)
     projected_rows = await stored_fills.of_keys(
         tx, animal_keys, from_on=span.first_on, to_on=span.last_on, most=_ANIMAL_FILLS_MAX
@@ -93,7 +93,7 @@ async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) 
     last_day = span.last_on.isoformat()
     fill_keys = {
         record.key
-        for record in map(record_in, (*projected_rows, *unprojected_rows))
+        for record in map(read_patient_record, (*projected_rows, *unprojected_rows))
         if record.patient_key in animal_keys and first_day <= record.filled_on <= last_day
     }
     if not fill_keys:

@@ -12,12 +12,12 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, get_args
 
-from handlers.drugs.doses import UNIT_NAMES, daily_amounts, unit_of
+from handlers.drugs.doses import UNIT_NAMES, daily_amounts, get_quantity_unit
 from handlers.history.indicators import rounded_mme
-from handlers.history.people import Written, identity_key
+from handlers.history.people import IdentityKey, identity_key
 from handlers.history.supplies import Dispensed
-from handlers.patients.namesakes import animal_in
-from handlers.reviews.supply import day_in, stated_schedules
+from handlers.patients.namesakes import read_animal_name
+from handlers.reviews.supply import parse_day, read_reported_schedules
 from messages.asap.values import iso_date
 from messages.history_report import Class, DailyDose, Fill, Identity, Pharmacy, Prescriber
 from store.dispensing.drugs import Drug
@@ -46,10 +46,10 @@ _PRESCRIPTION_ORIGIN: Final = "DSP12"
 _DATE_SOLD: Final = "DSP17"
 
 
-def fill_of(
+def build_fill_line(
     no: int,
     one: Dispensed,
-    identities: Mapping[Written, Identity],
+    identities: Mapping[IdentityKey, Identity],
     prescribers: Mapping[str, Prescriber],
     pharmacies: Mapping[str, Pharmacy],
     *,
@@ -96,7 +96,7 @@ def fill_of(
         pharmacy=pharmacies[record.dispenser].no,
         filled_on=date.fromisoformat(record.filled_on),
         written_on=date.fromisoformat(record.written_on),
-        sold_on=day_in(read_field(_DATE_SOLD)),
+        sold_on=parse_day(read_field(_DATE_SOLD)),
         starts_on=supply.starts_on,
         ends_on=supply.ends_on,
         prescription_number=record.prescription_number,
@@ -104,7 +104,7 @@ def fill_of(
         refills_authorized=int(refills) if refills.isdecimal() else None,
         partial_fill=record.partial_fill,
         quantity=record.quantity,
-        unit=UNIT_NAMES.get(unit_code) or (unit_of(product) if product else ""),
+        unit=UNIT_NAMES.get(unit_code) or (get_quantity_unit(product) if product else ""),
         days_supply=record.days_supply,
         payment=PAYMENTS.get(one.row["payment_type"], "Other"),
         marks=_collect_flags(one),
@@ -158,7 +158,7 @@ def _collect_flags(fill: Dispensed) -> tuple[str, ...]:
 
 def is_for_animal(one: Dispensed) -> bool:
     """Return whether the fill ``one`` is for an animal. An animal's name also shows that, because the species is optional."""
-    return animal_in(one.row["species"], one.original) is not None
+    return read_animal_name(one.row["species"], one.original) is not None
 
 
 def _describe_drug(fill: Dispensed) -> tuple[str, str, str]:
@@ -193,5 +193,5 @@ def _find_strictest_schedule(fill: Dispensed) -> str:
     """Return the strictest controlled substance schedule. If the drug table lacks the drug, the submitted schedule counts."""
     schedules = {drug.schedule for drug in fill.drugs if drug.schedule}
     if fill.supply.is_unknown or fill.supply.kind == "cannabis":
-        schedules |= stated_schedules(fill.record, fill.row["original"], fill.original, fill.known)
+        schedules |= read_reported_schedules(fill.record, fill.row["original"], fill.original, fill.known)
     return min(schedules, default="")

@@ -1,6 +1,6 @@
 """Turn a patient's risk assessment into the indicators of a report (rules 92, 93).
 
-An assessment (``Assessed``) is the result of one risk rule. An indicator is a run of days on which the rule's threshold was
+An assessment (``RuleAssessment``) is the result of one risk rule. An indicator is a run of days on which the rule's threshold was
 reached. MME is the opioid dose in morphine milligram equivalents.
 """
 
@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from handlers.program.policy import Policy
-from handlers.reviews.assessment import Assessed
+from handlers.reviews.assessment import RuleAssessment
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history_report import Assessment, Indicator, Thresholds
 from store.reviews.treatments import RecordKey
@@ -28,7 +28,7 @@ def report_policy(policy: Policy) -> Policy:
     return policy.model_copy(update={**defaults, "alert_opioid_with_benzodiazepine": True})
 
 
-def thresholds_of(policy: Policy) -> Thresholds:
+def build_thresholds(policy: Policy) -> Thresholds:
     """Return the thresholds that are in force."""
     return Thresholds(
         daily_mme=policy.alert_daily_mme,
@@ -44,7 +44,9 @@ def rounded_mme(supply: Supply) -> float | None:
     return None if mme is None else round(float(mme), 1)
 
 
-def indicators_in(assessed: Iterable[Assessed], numbers: Mapping[RecordKey, int], policy: Policy) -> list[Indicator]:
+def build_indicators(
+    assessed: Iterable[RuleAssessment], numbers: Mapping[RecordKey, int], policy: Policy
+) -> list[Indicator]:
     """Return an indicator for each time that a threshold was reached, latest first. ``numbers`` are the fills' line numbers."""
     thresholds = {"prescribers_and_dispensers": policy.alert_prescribers, "daily_mme": policy.alert_daily_mme}
     indicators = [
@@ -64,7 +66,7 @@ def indicators_in(assessed: Iterable[Assessed], numbers: Mapping[RecordKey, int]
     return indicators
 
 
-def assessment_of(one: Assessed) -> Assessment:
+def describe_assessment(one: RuleAssessment) -> Assessment:
     """Return the assessment ``one`` as a report shows it."""
     pharmacies = one.dispensers if one.rule == "prescribers_and_dispensers" else None
     return Assessment(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from handlers.context import HandlerContext
-from handlers.history.answers import public_key, sealed_answer
+from handlers.history.answers import sealed_answer, validate_reply_key
 from handlers.history.permission import Asker
 from handlers.history.requests import own_request, respond
 from handlers.outcomes import DONE, Done, Refuse
@@ -51,7 +51,7 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
 async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     """Search for the person only now, and return the report of the approved period."""
     message = context.message
-    public_key(message.answer_key)
+    validate_reply_key(message.answer_key)
     request = await own_request(context)
     actor, sees = await reader_of(context, message.requester, None)
     if request.state not in _COLLECTED_FROM or request.collect_until is None or context.today > request.collect_until:

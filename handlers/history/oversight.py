@@ -10,11 +10,11 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from handlers.history.audit_rows import typed_names
-from handlers.patients.keys import KEY_DIGITS, Person, key_and_part, patient_key
-from handlers.patients.model import Counts, Form, compare
-from handlers.patients.name_variants import form_of_names
-from handlers.patients.persons import entries_of, known_with, owned_by
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.keys import KEY_DIGITS, Person, patient_key, split_patient_id
+from handlers.patients.model import NameVariant, ValueFrequencies, compare
+from handlers.patients.name_variants import build_name_variant
+from handlers.patients.persons import load_patients_with_unprojected, load_record_set, select_patient_records
+from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from messages.history_report import Access, PostedAlert
@@ -30,7 +30,7 @@ _NO_SUFFIX: Final = "-"
 _SEX_CODES: Final = ("F", "M", "U")
 
 
-async def who_looked(
+async def load_accesses(
     tx: Transaction, people: Collection[str], policy: Policy, *, is_for_patient: bool
 ) -> tuple[Access, ...]:
     """Return who got the fills of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
@@ -46,7 +46,7 @@ async def who_looked(
     return tuple(accesses)
 
 
-async def searches_for(tx: Transaction, typed: Criteria, people: Collection[str], span: Span) -> list[Search]:
+async def find_patient_searches(tx: Transaction, typed: Criteria, people: Collection[str], span: Span) -> list[Search]:
     """Return the searches that released or listed these patients, and those that named them but released no fills.
 
     ``typed`` is what the auditor searched for, and ``people`` are the patient IDs that were found. If there are none, only the
@@ -77,27 +77,27 @@ async def searches_for(tx: Transaction, typed: Criteria, people: Collection[str]
     return list(searches_by_seq.values())
 
 
-async def _load_name_variants(tx: Transaction, patient_ids: Collection[str], born_on: str) -> set[Form]:
+async def _load_name_variants(tx: Transaction, patient_ids: Collection[str], born_on: str) -> set[NameVariant]:
     """Return each name and birth date in the patients' records, including the records that await projection."""
-    unprojected = Unread(tx)
+    unprojected = UnprojectedRecords(tx)
     await unprojected.read([born_on])
-    persons = await known_with(unprojected, _extract_patient_keys(patient_ids))
-    reported = {read_fill_patient(entry.row) for entry in entries_of(patient_ids, persons)}
+    persons = await load_patients_with_unprojected(unprojected, _extract_patient_keys(patient_ids))
+    reported = {read_fill_patient(entry.row) for entry in select_patient_records(patient_ids, persons)}
     return {_build_name_variant(patient.last_name, patient.first_name, patient.born_on) for patient in reported}
 
 
-def _build_name_variant(last_name: str, first_name: str, born_on: str) -> Form:
+def _build_name_variant(last_name: str, first_name: str, born_on: str) -> NameVariant:
     """Return a name and birth date, without any other detail, in the form that patient matching compares."""
-    return form_of_names(last_name, first_name, born_on, "", "")
+    return build_name_variant(last_name, first_name, born_on, "", "")
 
 
-def _has_similar_name(search: Search, name_variants: Collection[Form]) -> bool:
+def _has_similar_name(search: Search, name_variants: Collection[NameVariant]) -> bool:
     """Return whether the user typed one of these names, perhaps with a typo or in a short form."""
     for name in typed_names(search):
         typed_variant = _build_name_variant(name.last_name, name.first_name, name.date_of_birth.isoformat())
         for variant in name_variants:
             # The comparison has a level of agreement for each field, beginning with the two names. "other" means none.
-            last_name_level, first_name_level, *_ = compare(typed_variant, variant, Counts()).levels
+            last_name_level, first_name_level, *_ = compare(typed_variant, variant, ValueFrequencies()).levels
             if "other" not in (last_name_level, first_name_level):
                 return True
     return False
@@ -122,13 +122,13 @@ async def _find_equivalent_ids(tx: Transaction, patient_ids: Collection[str]) ->
     """Return all IDs that currently stand for these patients, including the IDs that were merged into theirs."""
     current_ids = set()
     for patient_id in patient_ids:
-        _, current_id = await patients.resolve(tx, *key_and_part(patient_id))
+        _, current_id = await patients.resolve(tx, *split_patient_id(patient_id))
         current_ids.add(current_id)
     ids_by_patient = await patients.keys_of(tx, current_ids)
     merged_ids = {merged_id for ids in ids_by_patient.values() for merged_id in ids}
     if not current_ids.issuperset(patient_ids):  # Namesakes and animals own only some of the records under their keys.
         merged_ids = {merged_id + _NO_SUFFIX for merged_id in merged_ids}
-    ownership = await owned_by(tx, patient_ids)
+    ownership = await load_record_set(tx, patient_ids)
     return {*patient_ids, *merged_ids, *ownership.ids}
 
 

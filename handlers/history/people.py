@@ -12,10 +12,10 @@ from datetime import date, timedelta
 from functools import lru_cache
 from typing import Final
 
-from handlers.dispensing.deadlines import owed_after
+from handlers.dispensing.deadlines import clamp_to_program_start
 from handlers.history.supplies import Dispensed
-from handlers.patients.names import repaired
-from handlers.patients.namesakes import animal_in, middle_words
+from handlers.patients.names import repair_encoding
+from handlers.patients.namesakes import middle_words, read_animal_name
 from handlers.patients.originals import Original
 from handlers.program.policy import Policy
 from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPatient, Similar
@@ -24,7 +24,7 @@ from store.contract import Transaction
 from store.dispensing import dispensers, registrants
 from store.dispensing.registrants import written_address
 
-Written = tuple[str, str, str, str, str, str | None]
+IdentityKey = tuple[str, str, str, str, str, str | None]
 """The key of an identity: last name, first name, birth date, ZIP code, middle name, and an animal's name or None."""
 
 # The ASAP codes of the patient's and the prescriber's fields.
@@ -44,7 +44,7 @@ _PRESCRIBER_STATE: Final = "PRE14"
 _PRESCRIBER_ZIP: Final = "PRE15"
 
 
-def identity_key(one: Dispensed) -> Written:
+def identity_key(one: Dispensed) -> IdentityKey:
     """Return the key of the patient's identity in the fill ``one``. Case is ignored."""
     row = one.row
     # This runs twice for every fill of a report, so it reads the columns directly instead of building a ``FillPatient``.
@@ -54,17 +54,17 @@ def identity_key(one: Dispensed) -> Written:
         row["patient_born_on"],
         row["patient_zip"],
         one.original(_PATIENT_MIDDLE_NAME),
-        animal_in(row["species"], one.original),
+        read_animal_name(row["species"], one.original),
     )
 
 
 @lru_cache(maxsize=256)  # The fills of a report repeat the same patient.
 def _normalize_identity(
     last_name: str, first_name: str, born_on: str, zip_code: str, middle_name: str, animal_name: str | None
-) -> Written:
+) -> IdentityKey:
     return (
-        repaired(last_name).strip().upper(),
-        repaired(first_name).strip().upper(),
+        repair_encoding(last_name).strip().upper(),
+        repair_encoding(first_name).strip().upper(),
         born_on,
         zip_code.strip()[:5],
         _clean_middle_name(middle_name).upper(),
@@ -74,12 +74,12 @@ def _normalize_identity(
 
 def _clean_middle_name(reported_name: str) -> str:
     """Return a middle name for display, or an empty string if the field holds no real name."""
-    return repaired(reported_name) if middle_words(reported_name) else ""
+    return repair_encoding(reported_name) if middle_words(reported_name) else ""
 
 
-def identities_of(found: Sequence[Dispensed]) -> dict[Written, Identity]:
+def build_identities(found: Sequence[Dispensed]) -> dict[IdentityKey, Identity]:
     """Return the patient's identities in the fills ``found``, which are newest first. The newest identity has number 1."""
-    fill_dates_by_key: dict[Written, list[str]] = {}
+    fill_dates_by_key: dict[IdentityKey, list[str]] = {}
     for fill in found:
         fill_dates_by_key.setdefault(identity_key(fill), []).append(fill.record.filled_on)
     identities = {}
@@ -114,23 +114,23 @@ def reported_patient(
         middle_name = _find_first_nonempty(identity.middle_name for identity in identities)
     street = written_address(read_field(_PATIENT_ADDRESS_1), read_field(_PATIENT_ADDRESS_2))
     return ReportedPatient(
-        last_name=repaired(row["patient_last_name"]),
-        first_name=repaired(row["patient_first_name"]),
+        last_name=repair_encoding(row["patient_last_name"]),
+        first_name=repair_encoding(row["patient_first_name"]),
         middle_name=middle_name,
         date_of_birth=born_on,
         age=age,
         gender=row["patient_gender"],
-        street=repaired(street),
-        town=repaired(read_field(_PATIENT_CITY)),
+        street=repair_encoding(street),
+        town=repair_encoding(read_field(_PATIENT_CITY)),
         state=read_field(_PATIENT_STATE),
         zip=row["patient_zip"],
         identities=tuple(identities),
         similar=None if similar is None else tuple(similar),
-        animal_name=animal_in(row["species"], read_field),
+        animal_name=read_animal_name(row["species"], read_field),
     )
 
 
-def prescribers_of(found: Sequence[Dispensed]) -> dict[str, Prescriber]:
+def build_prescribers(found: Sequence[Dispensed]) -> dict[str, Prescriber]:
     """Return the prescribers of the fills ``found``, by identifier. Each detail comes from the newest fill that has it."""
     fills_by_prescriber: dict[str, list[Dispensed]] = {}
     for fill in found:
@@ -178,7 +178,7 @@ def _find_first_nonempty(texts: Iterable[str]) -> str:
     return next((text for text in texts if text), "")
 
 
-async def pharmacies_of(tx: Transaction, found: Sequence[Dispensed]) -> dict[str, Pharmacy]:
+async def load_pharmacies(tx: Transaction, found: Sequence[Dispensed]) -> dict[str, Pharmacy]:
     """Return the pharmacies of the fills ``found``, by identifier (rule 42).
 
     What a pharmacy reported about itself in its newest file takes precedence over the program's register of dispensers.
@@ -205,7 +205,7 @@ async def pharmacies_of(tx: Transaction, found: Sequence[Dispensed]) -> dict[str
     return pharmacies
 
 
-async def with_duties(
+async def adjust_reporting_dates(
     tx: Transaction, pharmacies: Mapping[str, Pharmacy], policy: Policy, today: date
 ) -> dict[str, Pharmacy]:
     """Adjust each "reported through" date, so that no pharmacy seems late for days that it need not report (rule 42).
@@ -224,14 +224,14 @@ async def _adjust_reported_through(
 ) -> date | None:
     if reported_through is None or today < policy.first_day:
         return None
-    reported_through = owed_after(reported_through, today, policy)
+    reported_through = clamp_to_program_start(reported_through, today, policy)
     is_behind = reported_through < today - timedelta(days=1)
     if is_behind and await dispensers.has_closed(tx, identifier, by=reported_through):
         return None
     return reported_through
 
 
-async def treatment_programmes(tx: Transaction, found: Sequence[Dispensed]) -> set[str]:
+async def find_treatment_programs(tx: Transaction, found: Sequence[Dispensed]) -> set[str]:
     """Return the dispensers of these fills that are licensed opioid treatment programs.
 
     Investigators never see their records (rule 98).

@@ -79,7 +79,7 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
         if not getattr(message, name):
             raise Refuse("field_missing", f"This role must give {name} (rules 94–100).", field=name)
     _check_person(context)
-    return Asker(actor, access_level, await check_question(context, message.date_of_death))
+    return Asker(actor, access_level, await validate_request(context, message.date_of_death))
 
 
 async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker:
@@ -92,7 +92,7 @@ async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker
     if access_level != "administrator":
         raise Refuse("not_an_administrator", "Only administrators make a patient's copy (rule 104).", field="requester")
     _check_person(context)
-    return Asker(actor, "patient", await check_question(context))
+    return Asker(actor, "patient", await validate_request(context))
 
 
 async def check_may_audit(context: HandlerContext[Any]) -> None:
@@ -112,7 +112,7 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
     check_can_answer(context)
 
 
-async def check_question(context: HandlerContext[Any], last_day: date | None = None, *, days: int = 0) -> Period:
+async def validate_request(context: HandlerContext[Any], last_day: date | None = None, *, days: int = 0) -> Period:
     """Return the days of the report. ``days`` is how many it covers if the request names none.
 
     Raises:
@@ -131,7 +131,7 @@ async def check_question(context: HandlerContext[Any], last_day: date | None = N
     return period
 
 
-async def are_own(tx: Transaction, account_id: str, records: Iterable[Row]) -> Iterator[bool]:
+async def match_prescriber_names(tx: Transaction, account_id: str, records: Iterable[Row]) -> Iterator[bool]:
     """Return for each record whether its prescriber has the last name of this user.
 
     The name in the approved registration counts, because users can change their profile.

@@ -14,13 +14,13 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, public_key, sealed_answer
-from handlers.history.people import identities_of, pharmacies_of, prescribers_of, reported_patient
-from handlers.history.supplies import Dispensed, dispensed_to
+from handlers.history.answers import answer, sealed_answer, validate_reply_key
+from handlers.history.people import build_identities, build_prescribers, load_pharmacies, reported_patient
+from handlers.history.supplies import Dispensed, load_patient_fills
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.patients.keys import key_and_part, part_of
-from handlers.patients.model import Counts, best_of
-from handlers.patients.namesakes import entries_in, forms_in, namesakes
+from handlers.patients.keys import hash_id_suffix, split_patient_id
+from handlers.patients.model import ValueFrequencies, compare_patients
+from handlers.patients.namesakes import collect_name_variants, group_by_traits, parse_records
 from handlers.patients.search import Search
 from handlers.patients.value_frequencies import read_counts
 from handlers.program.policy import Policy
@@ -48,7 +48,7 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     if not request.patient_ids:
         raise Refuse("no_report", "This request has no report.", field="request_id")
     for released_id in request.patient_ids:
-        _, current_id = await patients.resolve(context.tx, *key_and_part(released_id))
+        _, current_id = await patients.resolve(context.tx, *split_patient_id(released_id))
         evidence = [f"two persons in one report: request {request.request_id}"]
         await proposals.propose(context.tx, current_id, "", evidence, now=context.now, text=message.text or "")
     return DONE
@@ -57,7 +57,7 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
 @handles(PatientProposalsListed, private_answer=sealed_answer)
 async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> Done:
     """Return a page of proposals, with both persons of each. Only the asking program can open it (rule 117)."""
-    public_key(context.message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+    validate_reply_key(context.message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     page = await _select_proposals(context.tx, context.message)
     described = [await describe(context.tx, proposal, context.policy, now=context.now) for proposal in page]
     audit_reference = " ".join(
@@ -78,11 +78,11 @@ async def _select_proposals(tx: Transaction, message: PatientProposalsListed) ->
     current_ids = []
     for match in await Search(tx).persons(message.patient):
         if match.is_exact:
-            _, current_id = await patients.resolve(tx, *key_and_part(match.patient_id))
+            _, current_id = await patients.resolve(tx, *split_patient_id(match.patient_id))
             current_ids.append(current_id)
     merged_ids_by_patient = await patients.keys_of(tx, current_ids)
     patient_ids = {patient_id for merged_ids in merged_ids_by_patient.values() for patient_id in merged_ids}
-    patient_keys = {key for key, _ in map(key_and_part, patient_ids)}
+    patient_keys = {key for key, _ in map(split_patient_id, patient_ids)}
     patient_proposals = await proposals.naming(tx, patient_ids | patient_keys)
     return [proposal for proposal in patient_proposals if proposal.no < before][:_PAGE]
 
@@ -98,7 +98,9 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
     if one.is_mix:
         patient_ids = set(current_ids)
         if one.state == "told_apart":  # The records were separated, so each person now has an ID with a suffix.
-            patient_ids = {key + part_of(key, zip_code) for key, zip_code in await treatments.zips_of(tx, current_ids)}
+            patient_ids = {
+                key + hash_id_suffix(key, zip_code) for key, zip_code in await treatments.zips_of(tx, current_ids)
+            }
             fills_by_person = [await _supplies(tx, patient_ids, policy, now)]
         (mixed_fills,) = fills_by_person
         fills_by_person = _separate_persons(mixed_fills)
@@ -145,7 +147,7 @@ async def _find_merge_numbers(tx: Transaction, patient_ids: set[str]) -> set[int
 
 async def _add_patient_ids(tx: Transaction, key: str, persons: Sequence[ProposedPerson]) -> list[ProposedPerson]:
     """Return the persons who share a key. Each one who is alone in a ZIP code gets their current patient ID."""
-    suffixed_ids = [key + part_of(key, person.zip) for person in persons]
+    suffixed_ids = [key + hash_id_suffix(key, person.zip) for person in persons]
     current_ids = await patients.patients_of(tx, suffixed_ids)
     identified = []
     for person, suffixed_id in zip(persons, suffixed_ids, strict=True):
@@ -166,11 +168,13 @@ async def _compare_persons(
     if len(fills_by_person) != 2 or not all(fills_by_person):
         return []
     first_fills, second_fills = fills_by_person
-    first_variants = forms_in(entries_in(fill.row for fill in first_fills))
-    second_variants = forms_in(entries_in(fill.row for fill in second_fills))
-    value_frequencies = Counts()
+    first_variants = collect_name_variants(parse_records(fill.row for fill in first_fills))
+    second_variants = collect_name_variants(parse_records(fill.row for fill in second_fills))
+    value_frequencies = ValueFrequencies()
     await read_counts(tx, first_variants | second_variants, value_frequencies)
-    comparison = best_of(first_variants, second_variants, value_frequencies)  # The closest pair of name variants.
+    comparison = compare_patients(
+        first_variants, second_variants, value_frequencies
+    )  # The closest pair of name variants.
     evidence = ["same phone"] if "phone" in comparison.agrees else []
     for attribute in comparison.differs:
         if f"similar {attribute}" not in stored_evidence and f"same {attribute}" not in stored_evidence:
@@ -182,7 +186,7 @@ def _separate_persons(fills: Sequence[Dispensed]) -> list[Sequence[Dispensed]]:
     """Group the fills as ``patient.told_apart`` separates them: by ZIP code, then by middle name and identity number."""
     fills_by_person: list[Sequence[Dispensed]] = []
     for zip_fills in _group_fills(fills, lambda fill: fill.record.zip[:5]):
-        for person in namesakes(entries_in(fill.row for fill in zip_fills)):
+        for person in group_by_traits(parse_records(fill.row for fill in zip_fills)):
             record_keys = {entry.record for entry in person.entries}
             fills_by_person.append([fill for fill in zip_fills if fill.record.key in record_keys])
     return fills_by_person
@@ -198,17 +202,17 @@ def _group_fills(fills: Sequence[Dispensed], group_key: Callable[[Dispensed], st
 def _derive_patient_id(fill: Dispensed, existing_ids: Container[str]) -> str:
     """Return the ID of a fill's patient: the key with the suffix of the ZIP code if that ID exists, or else the key alone."""
     key = fill.record.patient_key
-    suffixed_id = key + part_of(key, fill.record.zip)
+    suffixed_id = key + hash_id_suffix(key, fill.record.zip)
     return suffixed_id if suffixed_id in existing_ids else key
 
 
 async def _supplies(tx: Transaction, ids: set[str], policy: Policy, now: datetime) -> Sequence[Dispensed]:
     """Return all fills of these patients, newest first, or only the recent ones if there are too many for a report."""
     try:
-        history = await dispensed_to(tx, ids, born_on=(), from_on=date.min, to_on=date.max, policy=policy)
+        history = await load_patient_fills(tx, ids, born_on=(), from_on=date.min, to_on=date.max, policy=policy)
     except Refuse:
         recent_start = policy.local_date(now) - _RECENT
-        history = await dispensed_to(tx, ids, born_on=(), from_on=recent_start, to_on=date.max, policy=policy)
+        history = await load_patient_fills(tx, ids, born_on=(), from_on=recent_start, to_on=date.max, policy=policy)
     return history.supplies
 
 
@@ -216,10 +220,10 @@ async def _describe_person(
     tx: Transaction, fills: Sequence[Dispensed], policy: Policy, now: datetime
 ) -> ProposedPerson:
     newest_fill = fills[0]
-    identities = tuple(identities_of(fills).values())
+    identities = tuple(build_identities(fills).values())
     patient = reported_patient(newest_fill, identities, None, policy.local_date(now))
-    prescribers = prescribers_of(fills)
-    pharmacies = await pharmacies_of(tx, fills)
+    prescribers = build_prescribers(fills)
+    pharmacies = await load_pharmacies(tx, fills)
     return ProposedPerson(
         **patient.model_dump(exclude={"identities"}),
         identities=identities,

@@ -12,9 +12,9 @@ from typing import Final
 
 from handlers.accounts.launches import check_launch
 from handlers.context import AnyContext, HandlerContext
-from handlers.history.answers import answer, answer_again, public_key, sealed_answer, stored_answers
-from handlers.history.release import note_release
-from handlers.history.requests import note_foreign_request, persons_to_choose, warning_in
+from handlers.history.answers import answer, answer_again, sealed_answer, stored_answers, validate_reply_key
+from handlers.history.release import record_release
+from handlers.history.requests import extract_warning, persons_to_choose, record_foreign_request
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import Role
 from handlers.registry import handles
@@ -40,7 +40,7 @@ async def check_repeated_list(context: AnyContext, _: object) -> None:
 async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Done:
     """Return a page of the user's own requests, those of delegates, or all for administrators (rule 114)."""
     message = context.message
-    public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+    validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_launch(context)
     role = await _load_role(context)
     if message.only is not None:  # The ID of a single request.
@@ -75,7 +75,7 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
     results = {
         "persons": persons_to_choose(context, request) if account_id == request.requester_id else (),
         "report_ids": tuple(dict.fromkeys(report_ids)),
-        "advice": warning_in(replies[-1].get("text")) if replies else None,
+        "advice": extract_warning(replies[-1].get("text")) if replies else None,
         "patient_ids": request.patient_ids if request.audience == "treating" and description.patient else (),
     }
     description = description.model_copy(update=results)
@@ -113,15 +113,15 @@ def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> L
 async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     """Return an answer again, exactly as it was, and store the reason (rule 112)."""
     message = context.message
-    public_key(message.answer_key)
+    validate_reply_key(message.answer_key)
     role = await _load_role(context)
     request = await requests.get(context.tx, message.request_id)
     if request is None or not _may_see_request(message.requester, role, request):
-        raise await note_foreign_request(context, "This user may not open a request of this id.")
+        raise await record_foreign_request(context, "This user may not open a request of this id.")
     # This comes first, because it may refuse, and then nothing is released.
     outcome = await answer_again(context, request, is_unchanged=True, report_id=message.report_id)
     patient_ids = await releases.patients(context.tx, request.request_id)
-    await note_release(context, request, patient_ids, message.requester, role.name, message.reason)
+    await record_release(context, request, patient_ids, message.requester, role.name, message.reason)
     if not patient_ids:  # No release was recorded, so the audit trail needs an entry of its own.
         await searches.note_audit(
             context.tx,

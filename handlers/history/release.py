@@ -15,7 +15,7 @@ from handlers.history.answers import answer, answer_again
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
 from handlers.outcomes import Done, Refuse
-from handlers.patients.keys import Person, key_and_part, patient_key
+from handlers.patients.keys import Person, patient_key, split_patient_id
 from handlers.reviews.reviews import key_without_sex
 from messages.history import Animal, Criteria
 from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, Similar
@@ -53,7 +53,7 @@ async def release(
         records: All of the patients' records, if the caller has already read them.
     """
     similar = tuple(similar)
-    parameters = await report_request(context, asker, request, patient_ids, similar)
+    parameters = await build_report_request(context, asker, request, patient_ids, similar)
     parameters = replace(parameters, born_on=born_on, records=records)
     extends_earlier_report = bool(request.patient_ids)
     if extends_earlier_report:
@@ -67,7 +67,7 @@ async def release(
     # The review also counts for records that lack the patient's sex, unless those could be a similar person's.
     has_close_match = any(person.likeness != "weak" for person in similar)
     additional_key = "" if has_close_match else _derive_key_without_sex(report.patient)
-    await count_review(context, asker, patient_ids, also_key=additional_key)
+    await record_review(context, asker, patient_ids, also_key=additional_key)
     # A report without fills has no `patient` to hold the similar persons, so the reply lists them.
     similar_in_reply = similar if report.patient is None else ()
     return await send_report(
@@ -82,7 +82,7 @@ def _derive_key_without_sex(patient: ReportedPatient | None) -> str:
     return key_without_sex(Person(patient.last_name, patient.first_name, born_on, patient.gender, patient.zip))
 
 
-async def report_request(
+async def build_report_request(
     context: HandlerContext[Any],
     asker: Asker,
     request: Request,
@@ -123,7 +123,7 @@ async def send_report(
     await requests.settle(
         context.tx, request.request_id, state, persons=listed, patient_ids=stored_ids, now=context.now
     )
-    await note_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
+    await record_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
     audit_reference = request.subject or " ".join(patient_ids)
     return await answer(
         context,
@@ -137,7 +137,7 @@ async def send_report(
     )
 
 
-async def note_release(
+async def record_release(
     context: HandlerContext[Any], request: Request, patient_ids: Iterable[str], account_id: str, role: str, reason: str
 ) -> None:
     """Store that a user got these patients' fills, and why (rules 104, 112)."""
@@ -160,7 +160,7 @@ async def release_again(context: HandlerContext[Any], asker: Asker, request: Req
     if stated_reason:
         reason = f"{reason} {stated_reason}"
     patient_ids = await releases.patients(context.tx, request.request_id)
-    await note_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, reason)
+    await record_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, reason)
     return outcome
 
 
@@ -169,7 +169,7 @@ async def _load_user_name(context: HandlerContext[Any], account_id: str) -> str:
     return f"{account.first_name} {account.last_name}" if account else account_id
 
 
-async def count_review(
+async def record_review(
     context: HandlerContext[Any], asker: Asker, patient_ids: Iterable[str], *, also_key: str = ""
 ) -> None:
     """Store that the prescriber, or a delegate for the prescriber, reviewed these patients (rules 105, 106).
@@ -180,7 +180,7 @@ async def count_review(
     if asker.audience != "treating" or not list(numbers):
         return
     for patient_id in patient_ids:
-        key, suffix = key_and_part(patient_id)
+        key, suffix = split_patient_id(patient_id)
         await reviews.insert(
             context.tx,
             key,

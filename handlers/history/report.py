@@ -14,23 +14,23 @@ from typing import Final, TypeVar
 
 from handlers.history import cautions, facts
 from handlers.history.completeness import Completeness, completeness
-from handlers.history.fills import fill_of, is_for_animal
-from handlers.history.indicators import assessment_of, indicators_in, report_policy, thresholds_of
+from handlers.history.fills import build_fill_line, is_for_animal
+from handlers.history.indicators import build_indicators, build_thresholds, describe_assessment, report_policy
 from handlers.history.missing_days import find_missing_days
-from handlers.history.oversight import posted_alerts, who_looked
+from handlers.history.oversight import load_accesses, posted_alerts
 from handlers.history.people import (
-    identities_of,
-    pharmacies_of,
-    prescribers_of,
+    adjust_reporting_dates,
+    build_identities,
+    build_prescribers,
+    find_treatment_programs,
+    load_pharmacies,
     reported_patient,
-    treatment_programmes,
-    with_duties,
 )
-from handlers.history.supplies import Dispensed, Dispensings, dispensed_to, shown_to
+from handlers.history.supplies import Dispensed, PatientFills, filter_visible_fills, load_patient_fills
 from handlers.patients.keys import Person
 from handlers.program.policy import Policy
-from handlers.reviews.assessment import Assessed, Span, assess
-from handlers.reviews.clinical_alerts import mme_on
+from handlers.reviews.assessment import RuleAssessment, Span, assess
+from handlers.reviews.clinical_alerts import sum_daily_mme
 from handlers.reviews.supply import Supply
 from messages.history import Criteria, Period
 from messages.history_report import Audience, Caution, Fact, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
@@ -108,7 +108,7 @@ class _RiskAssessment:
     """The days that were assessed: the requested period, up to today."""
     policy: Policy
     """The policy whose thresholds were applied."""
-    results: Sequence[Assessed]
+    results: Sequence[RuleAssessment]
     """One result for each rule, in the order of ``_RULES``. It is empty unless the reader is clinical."""
     gaps: Sequence[Caution]
     """The reasons why the patient may have fills that were not assessed."""
@@ -146,17 +146,19 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
         updates["summary"] = report.summary.model_copy(update=_summarize_doses(request, risk, today))
         updates["facts"] = await _collect_facts(tx, request, report, fills, risk)
     if request.audience in ("patient", "administrator"):
-        updates["access"] = await who_looked(tx, request.people, policy, is_for_patient=request.audience == "patient")
+        updates["access"] = await load_accesses(
+            tx, request.people, policy, is_for_patient=request.audience == "patient"
+        )
     if request.audience == "administrator":
         updates["alerts"] = await posted_alerts(tx, request.people, policy)
     return report.model_copy(update=updates)
 
 
-async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> Dispensings:
+async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> PatientFills:
     """Return the fills that this audience may see. Investigators get only those of the approved period (rules 97, 98)."""
     is_investigator = request.audience == "investigator"
     is_administrator = request.audience == "administrator"
-    history = await dispensed_to(
+    history = await load_patient_fills(
         tx,
         request.people,
         born_on={request.criteria.date_of_birth.isoformat(), *request.born_on} if request.criteria else (),
@@ -167,17 +169,17 @@ async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: P
         with_earlier=not is_investigator,
         rows=request.records,
     )
-    in_period = shown_to(history.supplies, is_administrator=is_administrator)
+    in_period = filter_visible_fills(history.supplies, is_administrator=is_administrator)
     if is_investigator:
-        protected_dispensers = await treatment_programmes(tx, in_period)
+        protected_dispensers = await find_treatment_programs(tx, in_period)
         in_period = [fill for fill in in_period if fill.record.dispenser not in protected_dispensers]
     earlier = history.earlier
     if earlier:
-        earlier = shown_to(earlier, is_administrator=is_administrator)
-    return Dispensings(in_period, history.complete_to, earlier)
+        earlier = filter_visible_fills(earlier, is_administrator=is_administrator)
+    return PatientFills(in_period, history.complete_to, earlier)
 
 
-def _assess_risk(request: ReportRequest, history: Dispensings, policy: Policy, today: date) -> _RiskAssessment:
+def _assess_risk(request: ReportRequest, history: PatientFills, policy: Policy, today: date) -> _RiskAssessment:
     """Check the fills against each risk rule, if the reader is clinical."""
     earlier_fills = history.earlier or ()
     supplies = [fill.supply for fill in (*history.supplies, *earlier_fills)]
@@ -187,7 +189,7 @@ def _assess_risk(request: ReportRequest, history: Dispensings, policy: Policy, t
     span = Span(first_on=period.from_on, last_on=min(period.to_on, today), is_today=period.to_on >= today)
     risk_policy = report_policy(policy)
     gaps: list[Caution] = []
-    results: list[Assessed] = []
+    results: list[RuleAssessment] = []
     if request.audience in _CLINICAL_AUDIENCES:
         gaps = cautions.about_missing(history, request.similar)
         rules = _RULES_FOR_ANIMALS if is_animal else _RULES
@@ -197,7 +199,7 @@ def _assess_risk(request: ReportRequest, history: Dispensings, policy: Policy, t
     )
 
 
-def _select_fills(history: Dispensings, risk: _RiskAssessment) -> list[Dispensed]:
+def _select_fills(history: PatientFills, risk: _RiskAssessment) -> list[Dispensed]:
     """Return the fills of the period, and the earlier ones that last into it or that caused an indicator."""
     cause_keys = {cause.key for result in risk.results for episode in result.times for cause in episode.causes}
     earlier = [fill for fill in history.earlier or () if risk.span.meets(fill.supply) or fill.supply.key in cause_keys]
@@ -209,16 +211,16 @@ def _build_indicator_fields(
 ) -> dict[str, object]:
     """Return the report fields that show the risk assessment and its cautions."""
     line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
-    indicators = tuple(indicators_in(risk.results, line_numbers, risk.policy))
+    indicators = tuple(build_indicators(risk.results, line_numbers, risk.policy))
     # An empty list says that no threshold was reached, so it is sent only if every rule was fully assessed.
     is_fully_assessed = not risk.is_animal and all(result.is_complete for result in risk.results)
     all_cautions = cautions.about_patient(
         report, risk.results, line_numbers, risk.gaps, risk.span, is_animal=risk.is_animal
     )
     return {
-        "thresholds": thresholds_of(risk.policy),
+        "thresholds": build_thresholds(risk.policy),
         "indicators": indicators if indicators or is_fully_assessed else None,
-        "assessments": tuple(map(assessment_of, risk.results)),
+        "assessments": tuple(map(describe_assessment, risk.results)),
         "cautions": all_cautions,
         "notices": _build_notices(request, all_cautions),
     }
@@ -229,7 +231,7 @@ def _summarize_doses(request: ReportRequest, risk: _RiskAssessment, today: date)
     _, overlap_result, mme_result = risk.results
     includes_today = request.period.to_on >= today
     may_have_unassessed_supply = any(supply.may_end_on >= today for supply in mme_result.unassessed)
-    active_mme = mme_on(risk.supplies, today)
+    active_mme = sum_daily_mme(risk.supplies, today)
     hides_active_mme = request.audience == "examiner" and not includes_today
     return {
         "active_mme": None if hides_active_mme else round(float(active_mme), 1),
@@ -243,7 +245,7 @@ async def _collect_facts(
 ) -> tuple[Fact, ...]:
     """Return the clinical observations that no indicator covers, such as the use of several sedatives at once."""
     _, _, mme_result = risk.results
-    observations = facts.facts_of(fills, report.fills, risk.span)
+    observations = facts.find_drug_combinations(fills, report.fills, risk.span)
     observations += facts.about_dose(mme_result, risk.span, risk.policy.alert_daily_mme)
     if request.audience == "treating":
         observations += await facts.about_animals(tx, _collect_name_variants(request, fills), risk.span)
@@ -286,20 +288,22 @@ async def _build_base_report(
     """Return what every kind of report has: the fills, and their patients, prescribers and pharmacies."""
     is_clinical = request.audience in _CLINICAL_AUDIENCES
     today = policy.local_date(now)
-    identities = identities_of(sorted(fills, key=lambda fill: fill.record.filled_on, reverse=True))
-    prescribers = prescribers_of(fills)
-    pharmacies = await pharmacies_of(tx, fills)
-    pharmacies = await with_duties(tx, pharmacies, policy, today)  # Adjusts each "reported through" date.
+    identities = build_identities(sorted(fills, key=lambda fill: fill.record.filled_on, reverse=True))
+    prescribers = build_prescribers(fills)
+    pharmacies = await load_pharmacies(tx, fills)
+    pharmacies = await adjust_reporting_dates(tx, pharmacies, policy, today)  # Adjusts each "reported through" date.
     missing_days = await find_missing_days(tx, pharmacies, request.period)
     line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
     lines = tuple(
-        fill_of(number, fill, identities, prescribers, pharmacies, is_clinical=is_clinical, numbers=line_numbers)
+        build_fill_line(
+            number, fill, identities, prescribers, pharmacies, is_clinical=is_clinical, numbers=line_numbers
+        )
         for number, fill in enumerate(fills, start=1)
     )
     general_cautions = (
         *cautions.about_fills(lines, is_pending=coverage.is_doubtful),
         *cautions.about_animals(fills),
-        *cautions.about_switch(policy.first_day, today),
+        *cautions.about_cutover(policy.first_day, today),
         *missing_days.cautions,
     )
     return HistoryReport(

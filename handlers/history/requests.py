@@ -15,14 +15,14 @@ from typing import Any, Final
 
 from handlers.accounts.launches import check_launch
 from handlers.context import HandlerContext
-from handlers.history.answers import answer, public_key, sealed_answer
+from handlers.history.answers import answer, sealed_answer, validate_reply_key
 from handlers.history.completeness import completeness
 from handlers.history.permission import Asker, check_may_ask, check_may_copy
 from handlers.history.release import release, release_again
 from handlers.history.searched_names import count_searched_names, find_names_without_fills
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
-from handlers.patients.keys import key_and_part
+from handlers.patients.keys import split_patient_id
 from handlers.patients.matches import Match
 from handlers.patients.names import all_words
 from handlers.patients.search import Search
@@ -54,7 +54,7 @@ _ANIMAL_NAME_LENGTH_MAX: Final = 50
 _SPECIES_FIELD: Final = "PAT20"
 """The code of the species in ASAP, the format in which pharmacies report."""
 
-Listed = Mapping[str, ListedPerson]
+Candidates = Mapping[str, ListedPerson]
 """The candidates from which the user may choose, by patient ID."""
 
 
@@ -63,7 +63,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     """Answer a request at once, or let an investigator's request wait for an administrator (rules 81, 96)."""
     message = context.message
     try:
-        public_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+        validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
         await check_launch(context)  # Refuses a request from an EHR session that is no longer valid.
         asker = await check_may_ask(context)
         draft = replace(
@@ -74,7 +74,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
             animal=_serialize_criteria(message.animal) if message.animal else "",
             other_names=_serialize_other_names(message, asker),
         )
-        existing = await find_known(context, draft)
+        existing = await find_existing_request(context, draft)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, message.on_behalf_of) from None
     request = existing or await store(context, draft)
@@ -90,7 +90,7 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
     """Return the patient's own copy to an administrator who has checked the patient's identity (rule 104)."""
     message = context.message
     try:
-        public_key(message.answer_key)
+        validate_reply_key(message.answer_key)
         asker = await check_may_copy(context)
         document = message.identity_document
         draft = replace(
@@ -98,7 +98,7 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
             criteria=_serialize_criteria(message.patient),
             identity_document=f"{document.kind} {document.sha256}",
         )
-        existing = await find_known(context, draft)
+        existing = await find_existing_request(context, draft)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, None) from None
     if existing:
@@ -112,7 +112,7 @@ async def respond(context: HandlerContext[Any], asker: Asker, request: Request) 
     names = _read_searched_names(request)
     animal = _read_requested_animal(request, asker)
     search = Search(context.tx)
-    matches = await search.under_names(names, animal)
+    matches = await search.find_by_names(names, animal)
     await _propose_namesakes(context, search, matches)
     exact = [match for match in matches if match.is_exact]
     if len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact)):
@@ -146,7 +146,7 @@ async def _count_names_beside_report(
 ) -> None:
     """Count the names without fills in a search under several names. The pharmacy may report any of them (rule 106)."""
     names = _read_searched_names(request)
-    matches = await search.under_names(names, None)
+    matches = await search.find_by_names(names, None)
     if search.is_complete:
         await count_searched_names(context, asker, await find_names_without_fills(search, names, matches))
 
@@ -267,7 +267,7 @@ async def _answer_with_report(
         born_on=birth_dates,
         listed=_serialize_candidates(candidates),
         animal=animal,
-        records=search.all_records_of(patient_ids),
+        records=search.get_loaded_records(patient_ids),
     )
     is_first_report = not request.patient_ids
     if request.other_names and animal is None and is_first_report:
@@ -278,7 +278,7 @@ async def _answer_with_report(
     return outcome
 
 
-def _identify_animal(patient_ids: Sequence[str], candidates: Listed, search: Search) -> Animal | None:
+def _identify_animal(patient_ids: Sequence[str], candidates: Candidates, search: Search) -> Animal | None:
     """Return the animal that these patient IDs stand for, or None if they are people."""
     animal_names = [candidates[patient_id].animal_name for patient_id in patient_ids if patient_id in candidates]
     for patient_id in patient_ids:
@@ -296,7 +296,7 @@ def _identify_animal(patient_ids: Sequence[str], candidates: Listed, search: Sea
 async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     """Return the report of the persons that the user chose from a list, or adds to a report (rules 83–85)."""
     message = context.message
-    public_key(message.answer_key)
+    validate_reply_key(message.answer_key)
     await check_launch(context)
     request = await own_request(context)
     actor, access_level = await reader_of(context, message.requester, request.on_behalf_of or None)
@@ -316,7 +316,7 @@ async def _propose_merges(context: HandlerContext[HistoryPersonChosen], patient_
     """Tell the administrators that a user took these patients for one person (rule 117)."""
     current_ids = []
     for patient_id in patient_ids:
-        _, current_id = await patients.resolve(context.tx, *key_and_part(patient_id))  # Follows earlier merges.
+        _, current_id = await patients.resolve(context.tx, *split_patient_id(patient_id))  # Follows earlier merges.
         current_ids.append(current_id)
     first_id, *other_ids = current_ids
     for other_id in other_ids:
@@ -324,7 +324,9 @@ async def _propose_merges(context: HandlerContext[HistoryPersonChosen], patient_
         await proposals.propose(context.tx, first_id, other_id, evidence, now=context.now)
 
 
-def _validate_choice(context: HandlerContext[HistoryPersonChosen], request: Request, candidates: Listed) -> list[str]:
+def _validate_choice(
+    context: HandlerContext[HistoryPersonChosen], request: Request, candidates: Candidates
+) -> list[str]:
     """Return the IDs of the chosen persons who are not in the report yet, or refuse the choice."""
     list_numbers = set(context.message.persons)
     chosen_ids = [patient_id for patient_id, person in candidates.items() if person.no in list_numbers]
@@ -352,7 +354,7 @@ def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[L
     return tuple(person for patient_id, person in candidates.items() if patient_id not in request.patient_ids)
 
 
-def warning_in(text: str | None) -> str | None:
+def extract_warning(text: str | None) -> str | None:
     """Return the text of a reply if it says more than the reply's outcome does."""
     return None if text in (_ADVICE["choose"], _ADVICE["no-data"], _ADVICE["no-animal"]) else text
 
@@ -375,18 +377,18 @@ async def own_request(context: HandlerContext[Any]) -> Request:
     """Return the request that a message names, if the same user made it."""
     request = await requests.get(context.tx, context.message.request_id)
     if request is None or request.requester_id != context.message.requester:
-        raise await note_foreign_request(context, "This user has no request of this id.")
+        raise await record_foreign_request(context, "This user has no request of this id.")
     return request
 
 
-async def note_foreign_request(context: HandlerContext[Any], text: str) -> Refuse:
+async def record_foreign_request(context: HandlerContext[Any], text: str) -> Refuse:
     """Record that a user asked for the report of a request that is not theirs, so that audits list it (rules 24, 124)."""
     refusal = Refuse("request_unknown", text, field="request_id", is_kept=True)
     await note_refusal(context, refusal, context.message.requester, None)
     return refusal
 
 
-async def find_known(context: HandlerContext[Any], new: Request) -> Request | None:
+async def find_existing_request(context: HandlerContext[Any], new: Request) -> Request | None:
     """Return the stored request that ``new`` repeats, if any. Reusing an ID for a different search is refused."""
     existing = await requests.get(context.tx, new.request_id)
     if existing is not None and existing.question != new.question:
@@ -419,10 +421,10 @@ def _serialize_criteria(criteria: Criteria | Animal) -> str:
     return criteria.model_dump_json(exclude_none=True)
 
 
-def _read_candidates(request: Request) -> Listed:
+def _read_candidates(request: Request) -> Candidates:
     """Return every person that the replies to this request have listed so far."""
     return {patient_id: ListedPerson.model_validate_json(person) for patient_id, person in json.loads(request.persons)}
 
 
-def _serialize_candidates(candidates: Listed) -> str:
+def _serialize_candidates(candidates: Candidates) -> str:
     return json.dumps([(patient_id, person.model_dump_json()) for patient_id, person in candidates.items()])

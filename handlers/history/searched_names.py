@@ -7,10 +7,10 @@ from typing import Any
 
 from handlers.context import HandlerContext
 from handlers.history.permission import Asker
-from handlers.history.release import count_review, keys_without_fills
+from handlers.history.release import keys_without_fills, record_review
 from handlers.patients.matches import Match
 from handlers.patients.matching import Names
-from handlers.patients.search import Search, persons_of
+from handlers.patients.search import Search, resolve_patient_ids
 from messages.history import Criteria
 
 
@@ -41,7 +41,7 @@ async def _is_merged_into(search: Search, criteria: Criteria, patient_ids: Colle
     """Return whether an administrator has merged the searched name with one of these patients."""
     if not patient_ids:
         return False
-    owners = await persons_of(search.tx, [(key, criteria.zip or "") for key in keys_without_fills(criteria)])
+    owners = await resolve_patient_ids(search.tx, [(key, criteria.zip or "") for key in keys_without_fills(criteria)])
     return any(owner in patient_ids for owner in owners.values())
 
 
@@ -51,4 +51,4 @@ async def count_searched_names(context: HandlerContext[Any], asker: Asker, names
     for criteria in names:
         keys += keys_without_fills(criteria)
     if keys:
-        await count_review(context, asker, dict.fromkeys(keys))
+        await record_review(context, asker, dict.fromkeys(keys))

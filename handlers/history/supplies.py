@@ -13,17 +13,17 @@ from datetime import date, datetime
 from typing import Final, NamedTuple
 
 from handlers.outcomes import Refuse
-from handlers.patients.normalization import identity_in
+from handlers.patients.normalization import read_identity
 from handlers.patients.originals import Original, read_original
-from handlers.patients.persons import owned_by
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.persons import load_record_set
+from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.program.policy import Policy
 from handlers.reviews.attribution import attribute_rows, read_number_pair
-from handlers.reviews.projection import record_in
-from handlers.reviews.refills import with_refills
+from handlers.reviews.projection import read_patient_record
+from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
-from handlers.reviews.supply import REACH_DAYS, Supply, may_count, reported_on, supply_of
-from handlers.reviews.treatments import plus
+from handlers.reviews.supply import LOOKBACK_DAYS, Supply, build_supply, find_report_date, may_count
+from handlers.reviews.treatments import add_days
 from store.contract import Row, Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug, Knowledge
@@ -36,7 +36,7 @@ _ROWS_MAX: Final = 10_000
 """The largest number of records that are read for a report, including those from before its period."""
 _NO_DRUG_DATA: Final = Knowledge({}, {})
 
-Read = tuple[PatientRecord, Row]
+RecordAndRow = tuple[PatientRecord, Row]
 """A parsed record and the database row that it came from. It is a plain tuple because one is built for every fill."""
 
 
@@ -59,7 +59,7 @@ class Dispensed:
 
 
 @dataclass(frozen=True, slots=True)
-class Dispensings:
+class PatientFills:
     """A patient's fills, newest first."""
 
     supplies: Sequence[Dispensed]
@@ -73,13 +73,13 @@ class Dispensings:
 class _LoadedRecords(NamedTuple):
     """A patient's records, newest first. Records that were received after ``complete_to`` may be missing."""
 
-    records: Sequence[Read]
+    records: Sequence[RecordAndRow]
     complete_to: datetime | None
 
 
-async def dispensed_to(
+async def load_patient_fills(
     tx: Transaction,
-    people: Collection[str],
+    patient_ids: Collection[str],
     *,
     born_on: Collection[str],
     from_on: date,
@@ -88,8 +88,8 @@ async def dispensed_to(
     today: date = date.max,
     with_earlier: bool = False,
     rows: Sequence[Row] | None = None,
-) -> Dispensings:
-    """Return the fills of the patient IDs in ``people`` from ``from_on`` through ``to_on``.
+) -> PatientFills:
+    """Return the fills of the patient IDs in ``patient_ids`` from ``from_on`` through ``to_on``.
 
     ``with_earlier`` also asks for earlier fills whose supply may last into the period. They are left out if there are too many.
     Records that await projection are searched by the birth dates in ``born_on`` and those in the patients' older records.
@@ -100,17 +100,17 @@ async def dispensed_to(
     """
     first_day = from_on.isoformat()
     last_day = to_on.isoformat()
-    lookback_days = max(REACH_DAYS, policy.alert_window_days) if with_earlier else 0
-    lookback_start = plus(first_day, -lookback_days)
+    lookback_days = max(LOOKBACK_DAYS, policy.alert_window_days) if with_earlier else 0
+    lookback_start = add_days(first_day, -lookback_days)
 
     loaded: _LoadedRecords | None
     if rows is not None and len(rows) <= _ROWS_MAX:
-        in_range = ((record_in(row), row) for row in rows if lookback_start <= row["filled_on"] <= last_day)
+        in_range = ((read_patient_record(row), row) for row in rows if lookback_start <= row["filled_on"] <= last_day)
         loaded = _LoadedRecords(_sort_newest_first(in_range), complete_to=None)
     else:
-        loaded = await _load_records(tx, people, born_on, date.fromisoformat(lookback_start), to_on)
+        loaded = await _load_records(tx, patient_ids, born_on, date.fromisoformat(lookback_start), to_on)
     if loaded is None and with_earlier:  # There are too many records, so try the period alone.
-        loaded = await _load_records(tx, people, born_on, from_on, to_on)
+        loaded = await _load_records(tx, patient_ids, born_on, from_on, to_on)
         with_earlier = False
     if loaded is None:
         raise _build_too_many_refusal()
@@ -120,7 +120,7 @@ async def dispensed_to(
 
     # Every recent record is kept, because a short period needs the same chain of refills as a year does.
     # An older one is kept only if it may still count on the period's first day.
-    recent_start = plus(last_day, -lookback_days)
+    recent_start = add_days(last_day, -lookback_days)
     relevant = [
         (record, row)
         for record, row in loaded.records
@@ -129,7 +129,7 @@ async def dispensed_to(
     attributed = await _attribute_prescribers(tx, relevant)
     drug_data = await _load_drug_data(tx, relevant)
     dispensed = _build_fills(attributed, drug_data, today, policy)
-    return Dispensings(
+    return PatientFills(
         supplies=dispensed[:count_in_period],
         complete_to=loaded.complete_to,
         earlier=dispensed[count_in_period:] if with_earlier else None,
@@ -145,9 +145,9 @@ async def _load_records(
     tx: Transaction, patient_ids: Collection[str], born_on: Collection[str], from_on: date, to_on: date
 ) -> _LoadedRecords | None:
     """Return the patients' records in a period, whether projected or not, or None if there are too many."""
-    unprojected = Unread(tx)
+    unprojected = UnprojectedRecords(tx)
     await unprojected.read(born_on)
-    ownership = await owned_by(tx, patient_ids, unread=unprojected)
+    ownership = await load_record_set(tx, patient_ids, unread=unprojected)
     projected_rows = await fills.of_keys(tx, ownership.keys, from_on=from_on, to_on=to_on, most=_ROWS_MAX + 1)
     if len(projected_rows) > _ROWS_MAX:
         return None
@@ -160,7 +160,7 @@ async def _load_records(
         else:
             sample_rows = await fills.newest(tx, ownership.keys)
         birth_dates = {
-            identity_in(row).patient_key: row["patient_born_on"] for row in (*sample_rows, *unprojected.rows)
+            read_identity(row).patient_key: row["patient_born_on"] for row in (*sample_rows, *unprojected.rows)
         }
         unprojected.note(birth_dates)
         await unprojected.read_keys(ownership.keys)
@@ -168,30 +168,30 @@ async def _load_records(
     first_day = from_on.isoformat()
     last_day = to_on.isoformat()
     unprojected_rows = (row for row in unprojected.rows if first_day <= row["filled_on"] <= last_day)
-    records = [(record_in(row), row) for row in (*projected_rows, *unprojected_rows)]
+    records = [(read_patient_record(row), row) for row in (*projected_rows, *unprojected_rows)]
     records_by_key = {record.key: (record, row) for record, row in records if ownership.has(record)}
     return _LoadedRecords(_sort_newest_first(records_by_key.values()), unprojected.complete_to)
 
 
-def _sort_newest_first(records: Iterable[Read]) -> list[Read]:
+def _sort_newest_first(records: Iterable[RecordAndRow]) -> list[RecordAndRow]:
     return sorted(records, key=_get_sort_key, reverse=True)
 
 
-def _get_sort_key(record_and_row: Read) -> tuple[str, RecordKey]:
+def _get_sort_key(record_and_row: RecordAndRow) -> tuple[str, RecordKey]:
     record, _ = record_and_row
     return record.filled_on, record.key
 
 
-async def dispensed_by(
+async def build_fills_from_rows(
     tx: Transaction,
     rows: Sequence[Row],
     policy: Policy,
     today: date = date.max,
 ) -> list[Dispensed]:
     """Return the fills in these rows, in the same order. The rows may belong to many patients."""
-    records = await _attribute_prescribers(tx, [(record_in(row), row) for row in rows])
+    records = await _attribute_prescribers(tx, [(read_patient_record(row), row) for row in rows])
     drug_data = await _load_drug_data(tx, records)
-    records_by_patient: dict[str, list[Read]] = {}
+    records_by_patient: dict[str, list[RecordAndRow]] = {}
     for record, row in records:
         records_by_patient.setdefault(record.patient_key, []).append((record, row))
     fills_by_key = {}
@@ -201,12 +201,12 @@ async def dispensed_by(
     return [fills_by_key[record.key] for record, _ in records]
 
 
-def shown_to(found: Iterable[Dispensed], *, is_administrator: bool) -> list[Dispensed]:
+def filter_visible_fills(found: Iterable[Dispensed], *, is_administrator: bool) -> list[Dispensed]:
     """Return the fills in ``found`` that the reader may see. Some are collected but shown only to administrators (rule 88)."""
     return [fill for fill in found if is_administrator or not fill.supply.is_hidden]
 
 
-async def _attribute_prescribers(tx: Transaction, records: Sequence[Read]) -> Sequence[Read]:
+async def _attribute_prescribers(tx: Transaction, records: Sequence[RecordAndRow]) -> Sequence[RecordAndRow]:
     """Return the records with a single number for each prescriber. The rows keep the number that was reported."""
     rows = [row for _, row in records]
     dea_and_npi_pairs = set(map(read_number_pair, rows))
@@ -222,28 +222,28 @@ async def _attribute_prescribers(tx: Transaction, records: Sequence[Read]) -> Se
     return list(zip(separated, rows, strict=True))
 
 
-async def _load_drug_data(tx: Transaction, records: Iterable[Read]) -> Knowledge:
+async def _load_drug_data(tx: Transaction, records: Iterable[RecordAndRow]) -> Knowledge:
     product_ids = {product for record, _ in records for product in record.products}
     return await drugs.knowledge_of(tx, product_ids)
 
 
-def _build_fills(records: Sequence[Read], drug_data: Knowledge, today: date, policy: Policy) -> list[Dispensed]:
+def _build_fills(records: Sequence[RecordAndRow], drug_data: Knowledge, today: date, policy: Policy) -> list[Dispensed]:
     """Return one patient's fills, in the order of the records. An early refill may start when the previous supply ends."""
     parsed = [(record, row, read_original(row["original"])) for record, row in records]
     supplies = [
-        supply_of(
+        build_supply(
             record,
             row["original"],
             submitted_fields,
             drug_data,
-            min(today, reported_on(row, policy.zone)),  # A date of sale cannot be later than this.
+            min(today, find_report_date(row, policy.zone)),  # A date of sale cannot be later than this.
             row["marks"],
-            said_at=row["said_at"],
+            reported_at=row["said_at"],
             revision=row["revision"],
         )
         for record, row, submitted_fields in parsed
     ]
-    adjusted_supplies = {supply.key: supply for supply in with_refills(supplies)}
+    adjusted_supplies = {supply.key: supply for supply in adjust_for_refills(supplies)}
     return [
         Dispensed(record, row, submitted_fields, supply.drugs, adjusted_supplies[supply.key], drug_data)
         for (record, row, submitted_fields), supply in zip(parsed, supplies, strict=True)

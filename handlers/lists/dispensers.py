@@ -8,7 +8,7 @@ from datetime import date
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.dispensing.deadlines import find_unprocessed_day, overdue_of
+from handlers.dispensing.deadlines import check_overdue, find_unprocessed_day
 from handlers.dispensing.senders import configured_senders, is_sender
 from handlers.lists import owners
 from handlers.lists.reading import computed, newest_first, oldest_first, shown
@@ -84,7 +84,9 @@ async def _dispenser(
     tx, key = context.tx, known.dispenser
     stops_reminders = bool(row["closed_on"] and row["stops_reminders"])
     overdue = (
-        None if stops_reminders else overdue_of(duty, context.today, context.policy, processed_before=processed_before)
+        None
+        if stops_reminders
+        else check_overdue(duty, context.today, context.policy, processed_before=processed_before)
     )
     gaps = await reporting_gaps.load_for_dispenser(tx, key) if known.has_gaps else ()
     closings = (

@@ -7,12 +7,12 @@ from datetime import date, timedelta
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.history.permission import are_own
+from handlers.history.permission import match_prescriber_names
 from handlers.lists import owners
 from handlers.lists.reading import newest_first, oldest_first, shown
-from handlers.patients.names import repaired
-from handlers.patients.persons import owned_by
-from handlers.reviews.projection import record_in
+from handlers.patients.names import repair_encoding
+from handlers.patients.persons import load_record_set
+from handlers.reviews.projection import read_patient_record
 from handlers.rights.users import actor_of
 from messages.list import DueReview, ListedPatient, PostedAlert, RaisedAlert
 from store.contract import Row
@@ -73,18 +73,18 @@ async def _patient(context: AnyContext, patient_id: str, from_on: date, to_on: d
 
     A prescriber needs a fill with their own name, because anybody can write a public number on a form.
     """
-    owned = await owned_by(context.tx, [patient_id])
+    owned = await load_record_set(context.tx, [patient_id])
     found = await fills.of_keys(context.tx, owned.keys, from_on=from_on, to_on=to_on, most=_FILLS_MAX)
     if context.message.list in ("reviews_due", "alerts"):
         actor = await actor_of(context, context.message.reader, context.message.on_behalf_of, field="reader")
-        if not any(await are_own(context.tx, actor.acts_for, found)):
+        if not any(await match_prescriber_names(context.tx, actor.acts_for, found)):
             found = ()
     for row in sorted(found, key=lambda row: str(row["filled_on"]), reverse=True):
-        if owned.has(record_in(row)):
+        if owned.has(read_patient_record(row)):
             return ListedPatient(
                 patient_id=patient_id,
-                last_name=repaired(row["patient_last_name"]),
-                first_name=repaired(row["patient_first_name"]),
+                last_name=repair_encoding(row["patient_last_name"]),
+                first_name=repair_encoding(row["patient_first_name"]),
                 date_of_birth=date.fromisoformat(row["patient_born_on"]),
             )
     return ListedPatient(patient_id=patient_id)

@@ -11,11 +11,11 @@ from typing import Any, Final, NamedTuple, TypedDict, TypeVar, Unpack
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.dispensing.deadlines import overdue_cover
-from handlers.history.answers import public_key
+from handlers.dispensing.deadlines import compute_overdue_cutoff
+from handlers.history.answers import validate_reply_key
 from handlers.history.sealing import seal
 from handlers.outcomes import Done, Refuse
-from handlers.patients.keys import key_and_part
+from handlers.patients.keys import split_patient_id
 from handlers.registry import handles
 from messages.dispensation import DispensationListRequested
 from messages.history_report import Shown
@@ -107,7 +107,7 @@ def _register(owners: Owners, page: int, first: str | int, options: Options) -> 
 
 
 async def _sealed_page(context: AnyContext) -> Mapping[str, JsonValue]:
-    key = public_key(context.message.answer_key)
+    key = validate_reply_key(context.message.answer_key)
     page = await _read(context)
     return {"sealed": seal(page.model_dump_json(exclude_none=True), key)}
 
@@ -120,7 +120,7 @@ async def list_requested(context: HandlerContext[ListRequested]) -> Done:
     one = readable[context.message.list]
     if not one.is_slow:
         return Done(await _sealed_page(context))
-    public_key(context.message.answer_key)  # nothing can be refused after the commit
+    validate_reply_key(context.message.answer_key)  # nothing can be refused after the commit
     await one.owners(context)
     _parameters(context, one)
     return Done()
@@ -205,15 +205,15 @@ def _days(context: AnyContext) -> Mapping[str, Value]:
         "today": today.isoformat(),
         "due_to": (today + timedelta(days=max(policy.review_reminder_days, default=0))).isoformat(),
         "alerts_since": (today - timedelta(days=policy.alert_window_days)).isoformat(),
-        "reported_to": overdue_cover("pharmacy", today, policy).isoformat(),
-        "veterinarians_reported_to": overdue_cover("veterinarian", today, policy).isoformat(),
+        "reported_to": compute_overdue_cutoff("pharmacy", today, policy).isoformat(),
+        "veterinarians_reported_to": compute_overdue_cutoff("veterinarian", today, policy).isoformat(),
     }
 
 
 async def _note_patients(context: AnyContext, items: Iterable[Item]) -> None:
     message = context.message
     for patient_id in dict.fromkeys(patient.patient_id for one in items if (patient := getattr(one, "patient", None))):
-        key, part = key_and_part(patient_id)
+        key, part = split_patient_id(patient_id)
         await reviews.note_query(
             context.tx, key, part=part, requester_id=getattr(message, message.acting), on_behalf_of=message.on_behalf_of,
             case_number=None, now=context.now, seq=context.seq,

@@ -8,8 +8,8 @@ from datetime import timedelta
 from typing import Any
 
 from handlers.context import AnyContext
-from handlers.dispensing.deadlines import cover_due_on, find_unprocessed_day, next_report, overdue_of
-from handlers.dispensing.reports import faults_of_record, part_of_result
+from handlers.dispensing.deadlines import check_overdue, compute_next_deadline, find_unprocessed_day, next_report
+from handlers.dispensing.reports import list_record_errors, restrict_result
 from handlers.lists import owners
 from handlers.lists.reading import computed, newest_first, oldest_first, shown
 from messages.list import ListRequested, MissingDays, OpenError, Submission
@@ -32,7 +32,7 @@ async def submissions(context: AnyContext, rows: Sequence[Row]) -> Sequence[Subm
     for row, numbers in await _with_own_numbers(context, rows):
         report, waiting = json.loads(row["report"]), row["open_errors"]
         if numbers is not None:
-            report, waiting = part_of_result(report, numbers), await stored.count_open(context.tx, row["seq"], numbers)
+            report, waiting = restrict_result(report, numbers), await stored.count_open(context.tx, row["seq"], numbers)
         fill, days = await _fill(context, row, report), await _zero_days(context, row, report)
         entered_by = row["contact"] or None
         found.append(
@@ -108,7 +108,7 @@ async def _list_stored_fills(context: AnyContext, error: Row) -> list[OwnFill]:
 def _faults(report: Mapping[str, Any], row: Row) -> Sequence[Mapping[str, Any]]:
     if row["problem"] == "failed_file":
         return [fault for fault in report["faults"] if fault["severity"] != "warning"]
-    return faults_of_record(report, row["dispenser"], row["prescription_number"], row["filled_on"])
+    return list_record_errors(report, row["dispenser"], row["prescription_number"], row["filled_on"])
 
 
 @oldest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.missing_days_of_pharmacy"})
@@ -119,7 +119,7 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     for dispenser in await dispensers.with_periods(context.tx, rows):
         key = dispenser.dispenser
         for gap in await reporting_gaps.load_for_dispenser(context.tx, key):
-            due_on = cover_due_on(dispenser.kind, gap.missing_from - timedelta(days=1), context.policy)
+            due_on = compute_next_deadline(dispenser.kind, gap.missing_from - timedelta(days=1), context.policy)
             items.append(
                 MissingDays(
                     dispenser=key,
@@ -129,7 +129,7 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
                     due_on=due_on,
                 )
             )
-        if overdue := overdue_of(dispenser, context.today, context.policy, processed_before=processed_before):
+        if overdue := check_overdue(dispenser, context.today, context.policy, processed_before=processed_before):
             items.append(
                 MissingDays(
                     dispenser=key, name=dispenser.name, missing_from=overdue.missing_from, due_on=overdue.due_on

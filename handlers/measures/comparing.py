@@ -83,7 +83,7 @@ _EMAIL_ROWS: Final = (
 )
 
 
-def compare(members: Iterable[Member]) -> Iterator[tuple[Recipient, dict[str, JsonValue]]]:
+def compare_with_peers(members: Iterable[Member]) -> Iterator[tuple[Recipient, dict[str, JsonValue]]]:
     """Yield each prescriber with the email's template context.
 
     Prescribers count among their own peers, so everybody in a group gets the same medians.

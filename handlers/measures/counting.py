@@ -13,14 +13,14 @@ from datetime import datetime
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
-from handlers.measures.fills import Fill, fills_of
-from handlers.measures.pages import Page, read_page, window_of
-from handlers.measures.patients import measures_of
+from handlers.measures.fills import Fill, build_fills
+from handlers.measures.pages import Page, build_read_window, read_page
+from handlers.measures.patients import compute_patient_measures
 from handlers.measures.prescribers import Prescribers
 from handlers.measures.quarters import Quarter
 from handlers.measures.readiness import check_no_rebuild, check_ready
 from handlers.measures.results import MEASURES, Cell, Figures, NotMeasurable, Number
-from handlers.measures.small_cells import Place, Totals
+from handlers.measures.small_cells import CellKey, Totals
 from handlers.program.policy import Policy
 from messages.values.sentences import joined
 from store.contract import Transaction
@@ -56,7 +56,7 @@ async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime) -
         return page
 
     await read(lambda tx: check_ready(tx, quarter, policy, now))
-    window = await read(lambda tx: window_of(tx, quarter))
+    window = await read(lambda tx: build_read_window(tx, quarter))
     accounts = await _read_prescriber_accounts(read)
     tally = _QuarterTally(quarter, policy, Prescribers(accounts))
     first_key = ""
@@ -86,7 +86,7 @@ class _QuarterTally:
         self._reviews_start_on = policy.first_day
         self._prescribers = prescribers
         self._totals = Totals()
-        self._zero_measures = measures_of((), quarter, prescribers.count)
+        self._zero_measures = compute_patient_measures((), quarter, prescribers.count)
         self._records_by_month: Counter[int] = Counter()
         self._has_fills_in_quarter = False
         self._has_imported_duties = False
@@ -94,7 +94,7 @@ class _QuarterTally:
     def add_page(self, page: Page) -> None:
         for records in page.patients:
             self._records_by_month.update(stored.record.month for stored in records)
-            fills = fills_of(records, page.known, page.duties, self._quarter, self._policy.state)
+            fills = build_fills(records, page.known, page.duties, self._quarter, self._policy.state)
             self._prescribers.separate_shared_numbers(fills)
             for fill in fills:
                 if fill.covered:  # the days of the quarter that its supply covers
@@ -106,14 +106,14 @@ class _QuarterTally:
             resident_fills = [fill for fill in fills if fill.is_of_state]
             self._totals.add(self._compute_contributions(resident_fills))
 
-    def _compute_contributions(self, fills: Sequence[Fill]) -> dict[Place, Number]:
+    def _compute_contributions(self, fills: Sequence[Fill]) -> dict[CellKey, Number]:
         """Return what one patient's fills contribute to each cell."""
-        overall_measures = measures_of(fills, self._quarter, self._prescribers.count)
+        overall_measures = compute_patient_measures(fills, self._quarter, self._prescribers.count)
         medicaid_fills = [fill for fill in fills if fill.is_medicaid]
         medicaid_measures = self._zero_measures
         if medicaid_fills:
-            medicaid_measures = measures_of(medicaid_fills, self._quarter, self._prescribers.count)
-        contributions: dict[Place, Number] = {(name, "all"): value for name, value in overall_measures.items()}
+            medicaid_measures = compute_patient_measures(medicaid_fills, self._quarter, self._prescribers.count)
+        contributions: dict[CellKey, Number] = {(name, "all"): value for name, value in overall_measures.items()}
         return contributions | {(name, "medicaid"): value for name, value in medicaid_measures.items()}
 
     def build_statistics(self) -> Figures:

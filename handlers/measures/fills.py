@@ -15,10 +15,10 @@ from typing import Final, NamedTuple
 
 from handlers.drugs.products import is_buprenorphine
 from handlers.measures.quarters import Quarter
-from handlers.patients.namesakes import animal_in
+from handlers.patients.namesakes import read_animal_name
 from handlers.patients.originals import Original, read_original
-from handlers.reviews.refills import with_refills
-from handlers.reviews.supply import Supply, daily_mme, supply_of
+from handlers.reviews.refills import adjust_for_refills
+from handlers.reviews.supply import Supply, build_supply, daily_mme
 from messages.history_report import UNKNOWN_DAYS_MAX
 from store.dispensing.drugs import Drug, Knowledge
 from store.dispensing.extracts import IMPORTED
@@ -29,7 +29,7 @@ _MEDICAID_PAYMENT_TYPE: Final = "02"
 _PATIENT_STATE_FIELD: Final = "PAT15"
 
 
-class Duty(NamedTuple):
+class ReviewDuty(NamedTuple):
     """The review status of a Schedule II to V record (rule 51). Only a prescription written in the quarter needs a review."""
 
     needs_review: bool
@@ -73,23 +73,23 @@ class Fill:
     is_buprenorphine: bool
     mme: Decimal
     is_not_assessed: bool
-    duty: Duty | None
+    duty: ReviewDuty | None
 
 
-def fills_of(
-    records: Sequence[Stored], known: Knowledge, duties: Mapping[RecordKey, Duty], quarter: Quarter, state: str
+def build_fills(
+    records: Sequence[Stored], known: Knowledge, duties: Mapping[RecordKey, ReviewDuty], quarter: Quarter, state: str
 ) -> list[Fill]:
     """Return the fills in the records of one patient, without those for animals. ``known`` has the records' drugs."""
     human_records = []
     supplies = []
     for stored in records:
         original = read_original(stored.original)
-        if animal_in(stored.species, original) is None:
+        if read_animal_name(stored.species, original) is None:
             human_records.append((stored, original))
-            supplies.append(supply_of(stored.record, stored.original, original, known, marks=stored.marks))
+            supplies.append(build_supply(stored.record, stored.original, original, known, flags=stored.marks))
     if any(supply.is_doubted for supply in supplies):
         # The dose of a questionable fill, such as 900 tablets for 3 days, depends on the fills before it.
-        adjusted_supplies = {supply.key: supply for supply in with_refills(supplies)}
+        adjusted_supplies = {supply.key: supply for supply in adjust_for_refills(supplies)}
         supplies = [adjusted_supplies[supply.key] for supply in supplies]
     return [
         _build_fill(stored, original, supply, duties.get(supply.key), quarter, state)
@@ -98,7 +98,7 @@ def fills_of(
 
 
 def _build_fill(
-    stored: Stored, original: Original, supply: Supply, duty: Duty | None, quarter: Quarter, state: str
+    stored: Stored, original: Original, supply: Supply, duty: ReviewDuty | None, quarter: Quarter, state: str
 ) -> Fill:
     first_day = (supply.filled_on - quarter.first_on).days
     days = max(supply.days, 1)

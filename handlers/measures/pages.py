@@ -13,15 +13,15 @@ from dataclasses import dataclass
 from datetime import date
 from typing import Final
 
-from handlers.measures.fills import Duty
+from handlers.measures.fills import ReviewDuty
 from handlers.measures.patients import NEW_AFTER_DAYS
 from handlers.measures.quarters import Quarter
-from handlers.patients.lookup import PatientLookup, concerned_by
+from handlers.patients.lookup import PatientLookup, load_patient_lookup
 from handlers.program.policy import Policy
 from handlers.reviews.attribution import attribute_by_npi
-from handlers.reviews.schedules import with_schedules
-from handlers.reviews.supply import REACH_DAYS
-from handlers.reviews.treatments import DAY, course_of, plus, with_reviews
+from handlers.reviews.schedules import load_scheduled_fills
+from handlers.reviews.supply import LOOKBACK_DAYS
+from handlers.reviews.treatments import DAY, add_days, apply_reviews, build_course
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Knowledge
@@ -50,20 +50,20 @@ class Page:
 
     patients: Sequence[Sequence[Stored]]
     known: Knowledge
-    duties: Mapping[RecordKey, Duty]
+    duties: Mapping[RecordKey, ReviewDuty]
     end: str
 
 
-def reach_of(quarter: Quarter) -> date:
+def compute_earliest_fill_date(quarter: Quarter) -> date:
     """Return the earliest fill date that is read for a quarter."""
-    return quarter.first_on - DAY * REACH_DAYS
+    return quarter.first_on - DAY * LOOKBACK_DAYS
 
 
-async def window_of(tx: Transaction, quarter: Quarter) -> Window:
+async def build_read_window(tx: Transaction, quarter: Quarter) -> Window:
     """Return which fills to read: all of this quarter and the previous one, and older ones that last long enough to count."""
     lookback_start = quarter.first_on - DAY * NEW_AFTER_DAYS
     first_complete_month = month_of(quarter.previous.first_on.isoformat())
-    earliest_month = month_of(reach_of(quarter).isoformat())
+    earliest_month = month_of(compute_earliest_fill_date(quarter).isoformat())
     min_days_supply_by_month = {}
     for month in await treatments.months(tx):
         if month >= first_complete_month:
@@ -90,7 +90,7 @@ async def read_page(tx: Transaction, window: Window, first: str, policy: Policy)
     if merged_or_split_keys:
         groups.append(await _read_merged_or_split_patients(tx, window, merged_or_split_keys))
 
-    duties: dict[RecordKey, Duty] = {}
+    duties: dict[RecordKey, ReviewDuty] = {}
     record_lists: list[Sequence[Stored]] = []
     for lookup, records_by_patient in groups:
         duties |= await _determine_review_duties(tx, lookup, records_by_patient, window, policy)
@@ -107,7 +107,7 @@ async def _read_merged_or_split_patients(
 
     A patient with several keys is counted once, on the page of the first key that has records.
     """
-    lookup = await concerned_by(tx, page_keys)
+    lookup = await load_patient_lookup(tx, page_keys)
     single_key_ranges = {key: f"{key}0" for key in lookup.keys}  # the end of a range is exclusive
     records = await _read_records(tx, window, single_key_ranges)
     records_by_patient = {}
@@ -138,7 +138,7 @@ def _group_by_patient(lookup: PatientLookup, records: Iterable[Stored]) -> _ByPa
 
 async def _determine_review_duties(
     tx: Transaction, lookup: PatientLookup, records_by_patient: _ByPatient, window: Window, policy: Policy
-) -> dict[RecordKey, Duty]:
+) -> dict[RecordKey, ReviewDuty]:
     """Return whether each record of a scheduled drug needed a review, and whether it got one.
 
     This applies the same rules as the projection, but to the current reviews, which the projection may not have read yet.
@@ -151,9 +151,11 @@ async def _determine_review_duties(
         for stored in patient_records
         if stored.record.filled_on >= first_on
     )
-    scheduled_records = await with_schedules(tx, recent_records)  # leaves out drugs without a schedule
+    scheduled_records = await load_scheduled_fills(tx, recent_records)  # leaves out drugs without a schedule
 
-    earliest_review_on = {patient: plus(first_on, -policy.review_window_days) for patient, _, _ in scheduled_records}
+    earliest_review_on = {
+        patient: add_days(first_on, -policy.review_window_days) for patient, _, _ in scheduled_records
+    }
     review_dates = defaultdict(set)
     for review in await reviews.since(tx, lookup.by_key(earliest_review_on)):
         for patient in lookup.reviewed_patients(review):
@@ -163,10 +165,10 @@ async def _determine_review_duties(
     duties = {}
     for patient, record, schedule in scheduled_records:
         # A course of treatment starts out without reviews. Its ``missed`` is the date of a prescription that lacks one.
-        course = course_of(patient, record, schedule, policy)
+        course = build_course(patient, record, schedule, policy)
         dates = review_dates.get((patient, record.prescriber))
-        duties[record.key] = Duty(
+        duties[record.key] = ReviewDuty(
             needs_review=bool(record.prescriber) and first_on <= course.missed <= last_on,
-            is_reviewed=dates is not None and not with_reviews(course, dates, policy).missed,
+            is_reviewed=dates is not None and not apply_reviews(course, dates, policy).missed,
         )
     return duties

@@ -25,7 +25,7 @@ _HIGH_MME: Final = 90 - Decimal("1e-9")
 """90 MME/day, less a tolerance for rounding: three doses of 100/3 must count as 100."""
 
 
-def measures_of(
+def compute_patient_measures(
     fills: Sequence[Fill], quarter: Quarter, count_prescribers: Callable[[Sequence[Fill]], int]
 ) -> dict[str, Number]:
     """Return the patient's contribution to each measure, except those about reviews. True counts as one patient."""
@@ -39,7 +39,7 @@ def measures_of(
     opioid_day_count = opioid_days.bit_count()
     benzodiazepine_days = covered_days(fill for fill in fills if fill.is_benzodiazepine)
     benzodiazepine_overlap_days = opioid_days & benzodiazepine_days
-    total_mme = mme_of(opioids)
+    total_mme = sum_mme(opioids)
     long_acting_start_days = {fill.first_day for fill in opioids if fill.is_long_acting and fill.is_in_quarter}
     # Providers are counted over this quarter and the previous one.
     recent_opioids = [fill for fill in opioids if -quarter.previous.days <= fill.first_day < quarter.days]
@@ -71,7 +71,7 @@ def covered_days(fills: Iterable[Fill]) -> int:
     return days
 
 
-def mme_of(fills: Iterable[Fill]) -> Number:
+def sum_mme(fills: Iterable[Fill]) -> Number:
     """Return the total MME of these fills over the quarter's days."""
     return sum(fill.mme * len(fill.covered) for fill in fills)
 

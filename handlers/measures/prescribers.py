@@ -18,7 +18,7 @@ from operator import add, sub
 from typing import Final, NamedTuple
 
 from handlers.measures.fills import Fill
-from handlers.measures.patients import covered_days, mme_of
+from handlers.measures.patients import covered_days, sum_mme
 from handlers.measures.results import Number, PrescriberFigures
 from handlers.patients.matching import is_similar_name
 from handlers.reviews.attribution import read_prescriber
@@ -182,6 +182,6 @@ def _count_fills(fills: Sequence[Fill]) -> _Counts:
         opioid_patients=int(days > 0),
         opioid_fills=sum(fill.is_in_quarter for fill in opioids),
         opioid_days=days,
-        mme=mme_of(opioids),
+        mme=sum_mme(opioids),
         not_assessed_fills=sum(fill.is_not_assessed for fill in fills),
     )

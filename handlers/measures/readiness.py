@@ -8,7 +8,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from handlers.history.completeness import completeness
-from handlers.measures.pages import reach_of
+from handlers.measures.pages import compute_earliest_fill_date
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import NotMeasurable
 from handlers.program.policy import Policy
@@ -33,7 +33,7 @@ async def check_ready(tx: Transaction, quarter: Quarter, policy: Policy, now: da
     await check_no_rebuild(tx)
     progress = await projection_progress.progress(tx)  # ``passed_seq`` is the projection's cursor
     has_unprojected_fills = await reading.has_unread(
-        tx, passed_seq=progress.passed_seq, from_on=reach_of(quarter), last_on=quarter.last_on
+        tx, passed_seq=progress.passed_seq, from_on=compute_earliest_fill_date(quarter), last_on=quarter.last_on
     )
     if has_unprojected_fills:
         raise _build_not_ready_error("The scheduler has not yet sorted all fills of the quarter by patient.")

@@ -15,19 +15,19 @@ from handlers.measures.results import MEASURES, Cell, Column, Measure, Number
 
 PEOPLE_MIN: Final = 11
 """The cell suppression policy of the Centers for Medicare & Medicaid Services publishes no cell of 1 to 10 people."""
-Place = tuple[str, Column]
+CellKey = tuple[str, Column]
 """The key of a cell: the measure's name and the column."""
 
 
-def _list_parent_cells(measure: Measure, column: Column) -> list[Place]:
+def _list_parent_cells(measure: Measure, column: Column) -> list[CellKey]:
     """Return the cells from which a reader could subtract this one."""
-    parents: list[Place] = [(broader_measure, column) for broader_measure in measure.part_of]
+    parents: list[CellKey] = [(broader_measure, column) for broader_measure in measure.part_of]
     if column != "all":
         parents.append((measure.name, "all"))
     return parents
 
 
-_PARENT_CELLS: Final[Mapping[Place, list[Place]]] = {
+_PARENT_CELLS: Final[Mapping[CellKey, list[CellKey]]] = {
     (measure.name, column): _list_parent_cells(measure, column)
     for measure in MEASURES
     for column in get_args(Column)
@@ -39,12 +39,12 @@ class Totals:
     """The sum of each cell, and how many people are behind it and behind its differences from its parents."""
 
     def __init__(self) -> None:
-        self._sums: dict[Place, Number] = defaultdict(int)
-        self._people: Counter[Place] = Counter()
+        self._sums: dict[CellKey, Number] = defaultdict(int)
+        self._people: Counter[CellKey] = Counter()
         # For a cell and one of its parents: how many people contribute different amounts to the two.
-        self._people_differing: Counter[tuple[Place, Place]] = Counter()
+        self._people_differing: Counter[tuple[CellKey, CellKey]] = Counter()
 
-    def add(self, shares: Mapping[Place, Number]) -> None:
+    def add(self, shares: Mapping[CellKey, Number]) -> None:
         """Add what one person contributes to each cell. With a cell, ``shares`` must have all of its parents."""
         for cell_key, contribution in shares.items():
             if contribution:
@@ -54,11 +54,11 @@ class Totals:
                 if shares[parent_key] != contribution:
                     self._people_differing[cell_key, parent_key] += 1
 
-    def cells(self) -> dict[Place, Cell]:
+    def cells(self) -> dict[CellKey, Cell]:
         """Return every cell. Zero is never small."""
         return {cell_key: Cell(self._sums[cell_key], self._is_small(cell_key)) for cell_key in _PARENT_CELLS}
 
-    def _is_small(self, cell_key: Place) -> bool:
+    def _is_small(self, cell_key: CellKey) -> bool:
         total = self._sums[cell_key]
         group_sizes = [self._people[cell_key]]
         for parent_key in _PARENT_CELLS[cell_key]:

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from typing import Final
 
 from handlers.context import Context
-from handlers.measures.comparing import compare
+from handlers.measures.comparing import compare_with_peers
 from handlers.measures.counting import measure
 from handlers.measures.publishing import publish, shown_quarters
 from handlers.measures.quarters import Quarter
@@ -89,7 +89,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
         if recipient.account_id in by_account
     ]
     period = f"{quarter.first_on:%B} to {quarter.last_on:%B %Y}"
-    for recipient, template_context in compare(prescribers):
+    for recipient, template_context in compare_with_peers(prescribers):
         context.notify(
             "review.quarter_figures",
             recipient.email,

@@ -15,27 +15,27 @@ from dataclasses import dataclass
 from itertools import combinations, product
 
 from handlers.patients.keys import KEY_DIGITS
-from handlers.patients.model import Counts, Verdict, best_of
-from handlers.patients.persons import Known, known_under
+from handlers.patients.model import ComparisonResult, ValueFrequencies, compare_patients
+from handlers.patients.persons import LoadedPatient, load_patients
 from handlers.patients.value_frequencies import read_counts
 from store.contract import Transaction
 from store.patients import proposals
 
-_Links = Mapping[frozenset[int], Verdict]
+_Links = Mapping[frozenset[int], ComparisonResult]
 """The pairs that count together, with their comparison results. Each person is an index into a list of people."""
 
 
 @dataclass(frozen=True, slots=True)
-class Together:
+class AlertGroup:
     """A group in which every two people count together. If ``is_doubtful``, an alert holds only "if these are one person"."""
 
-    persons: Sequence[Known]
+    persons: Sequence[LoadedPatient]
     is_doubtful: bool = False
 
 
-async def counted_together(
+async def load_alert_groups(
     tx: Transaction, patient_ids: Collection[str], *, uniform: Collection[str] = ()
-) -> list[Together]:
+) -> list[AlertGroup]:
     """Return the groups of these patients and of their proposed matches. Animals are left out.
 
     Each person is in exactly one certain group, usually alone, and may also be in larger uncertain groups.
@@ -48,7 +48,7 @@ async def counted_together(
     if not ids_to_load:
         return []
     keys = {patient_id[:KEY_DIGITS] for patient_id in ids_to_load}  # Every ID begins with its patient key.
-    patients = await known_under(tx, keys)
+    patients = await load_patients(tx, keys)
 
     # A proposed match who also fits somebody else is not certain, so load that match's proposals too.
     loaded_ids = {patient.decided_id for patient in patients}
@@ -58,14 +58,14 @@ async def counted_together(
         proposed_keys = {patient_id[:KEY_DIGITS] for pair in proposed_pairs for patient_id in pair}
         loaded_keys = {patient_id[:KEY_DIGITS] for patient_id in loaded_ids}
         if proposed_keys - loaded_keys:
-            patients = await known_under(tx, proposed_keys | keys)
+            patients = await load_patients(tx, proposed_keys | keys)
 
     people = [patient for patient in patients if not patient.is_animal]
     people.sort(key=lambda person: person.patient_id)
     return _build_groups(people, await _link_people(tx, people, proposed_pairs))
 
 
-def _build_groups(people: Sequence[Known], links: _Links) -> list[Together]:
+def _build_groups(people: Sequence[LoadedPatient], links: _Links) -> list[AlertGroup]:
     """Return the certain groups, followed by the uncertain ones."""
     certain = _find_certain_groups(people, links)
     uncertain = [group for group in _find_cliques(links) if group not in certain]
@@ -73,11 +73,13 @@ def _build_groups(people: Sequence[Known], links: _Links) -> list[Together]:
     for index_groups, is_doubtful in ((certain, False), (uncertain, True)):
         for indexes in index_groups:
             members = [people[index] for index in sorted(indexes)]
-            groups.append(Together(members, is_doubtful))
+            groups.append(AlertGroup(members, is_doubtful))
     return groups
 
 
-async def _link_people(tx: Transaction, people: Sequence[Known], proposed_pairs: Set[tuple[str, str]]) -> _Links:
+async def _link_people(
+    tx: Transaction, people: Sequence[LoadedPatient], proposed_pairs: Set[tuple[str, str]]
+) -> _Links:
     """Compare namesakes, who share a ``decided_id``, and proposed pairs. Return the pairs that count together."""
     indexes_by_id: dict[str, list[int]] = {}
     for index, person in enumerate(people):
@@ -87,15 +89,16 @@ async def _link_people(tx: Transaction, people: Sequence[Known], proposed_pairs:
         pairs += product(indexes_by_id.get(patient_id, ()), indexes_by_id.get(other_id, ()))
 
     name_variants = {index: people[index].forms for index in set().union(*pairs)}
-    counts = Counts()
+    counts = ValueFrequencies()
     await read_counts(tx, (variant for variants in name_variants.values() for variant in variants), counts)
     verdicts = {
-        frozenset((index, other)): best_of(name_variants[index], name_variants[other], counts) for index, other in pairs
+        frozenset((index, other)): compare_patients(name_variants[index], name_variants[other], counts)
+        for index, other in pairs
     }
     return {pair: verdict for pair, verdict in verdicts.items() if verdict.counts_together}
 
 
-def _find_certain_groups(people: Sequence[Known], links: _Links) -> list[frozenset[int]]:
+def _find_certain_groups(people: Sequence[LoadedPatient], links: _Links) -> list[frozenset[int]]:
     """Put each person in one group. Matches are not transitive: someone who is the same as two different people joins neither."""
     same_as = {index: {index} for index in range(len(people))}
     for pair, verdict in links.items():

@@ -1,7 +1,7 @@
 """Find a person under another birth date, by the names together with a ZIP code, identity number or phone (rule 85).
 
-An ``Identity`` is an entry in the search index, and an ``Entry`` is a parsed record. A blocking key is a stored hash of a birth
-date with a phone or identity number, and its holder is the patient key of a record that had it.
+An ``Identity`` is an entry in the search index, and a ``ParsedRecord`` is a parsed record. A blocking key is a stored
+hash of a birth date with a phone or identity number, and its holder is the patient key of a record that had it.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from handlers.patients.blocking_keys import clues_of, phone_of
-from handlers.patients.names import sounds_of
-from handlers.patients.namesakes import Entry, differing
-from handlers.patients.normalization import identity_in
+from handlers.patients.blocking_keys import hash_blocking_keys, read_phone
+from handlers.patients.names import encode_name_sounds
+from handlers.patients.namesakes import ParsedRecord, select_distinct_records
+from handlers.patients.normalization import read_identity
 from store.contract import Transaction
 from store.patients import blocking_keys, identities
 from store.patients.identities import Identity
@@ -23,18 +23,20 @@ _RARE_NAME_MAX: Final = 2
 """A name is rare if at most this many index entries are found for it."""
 
 
-async def keys_to_compare(tx: Transaction, own: Sequence[Entry], unread: Collection[Identity] = ()) -> list[str]:
+async def keys_to_compare(tx: Transaction, own: Sequence[ParsedRecord], unread: Collection[Identity] = ()) -> list[str]:
     """Return the patient keys of people who have the names in the ``own`` records, and whose records are worth loading.
 
     These are all who have the same ZIP code or a rare name. For the others, blocking keys show who has one of the patient's
     numbers. ``unread`` holds people with these names in records that are not indexed yet. They have no blocking keys, so they
     come last.
     """
-    entries_with_numbers = [entry for entry in differing(own) if entry.traits.numbers or phone_of(entry)]
-    own_identities = {identity_in(entry.row, entry.key) for entry in differing(own)}
+    entries_with_numbers = [
+        entry for entry in select_distinct_records(own) if entry.traits.numbers or read_phone(entry)
+    ]
+    own_identities = {read_identity(entry.row, entry.key) for entry in select_distinct_records(own)}
     same_name: set[Identity] = set()
     for identity in own_identities:
-        sounds = sounds_of(identity.last_name, identity.first_name)
+        sounds = encode_name_sounds(identity.last_name, identity.first_name)
         same_name.update(await identities.same_name(tx, identity, sounds=sounds, most=_SAME_NAME_MAX))
     same_name.update(unread)
 
@@ -51,9 +53,11 @@ async def keys_to_compare(tx: Transaction, own: Sequence[Entry], unread: Collect
     return [*sorted(confirmed_keys), *sorted(likely_keys), *sorted(unchecked_keys)]
 
 
-async def _find_number_holders(tx: Transaction, entries: Sequence[Entry], birth_dates: Collection[str]) -> set[str]:
+async def _find_number_holders(
+    tx: Transaction, entries: Sequence[ParsedRecord], birth_dates: Collection[str]
+) -> set[str]:
     """Return the patient keys that have a phone or identity number of these records under one of the birth dates."""
-    hashes = {hashed for born_on in birth_dates for entry in entries for hashed in clues_of(entry, born_on)}
+    hashes = {hashed for born_on in birth_dates for entry in entries for hashed in hash_blocking_keys(entry, born_on)}
     if not hashes:
         return set()
     return {blocking_key.holder for blocking_key in await blocking_keys.holders(tx, hashes)}

@@ -16,10 +16,10 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from handlers.patients.keys import KEY_DIGITS, keyed_hash
-from handlers.patients.name_variants import phone_in
-from handlers.patients.namesakes import Entry, Traits, differing_in
-from handlers.patients.persons import known_under
-from handlers.patients.value_frequencies import uncounted_in
+from handlers.patients.name_variants import normalize_phone
+from handlers.patients.namesakes import ParsedRecord, Traits, parse_distinct_records
+from handlers.patients.persons import load_patients
+from handlers.patients.value_frequencies import find_uncounted_values
 from store.contract import Transaction
 from store.patients import blocking_keys
 from store.patients.blocking_keys import Clue
@@ -30,56 +30,56 @@ _HOLDERS_MAX: Final = 5
 """If more people with one birth date share a number, the number is a placeholder."""
 _PHONE_FIELD: Final = "PAT17"
 
-Form = tuple[str, str]
+KeyAndZip = tuple[str, str]
 """A patient key and a ZIP code. Together they identify one person."""
 
 
 @dataclass(frozen=True, slots=True)
-class Noticed:
+class BlockingKeyScan:
     """The result of scanning some records for blocking keys."""
 
     clues: Set[Clue] = frozenset()
     """The blocking keys that are not stored yet."""
-    pairs: Set[tuple[Form, Form]] = frozenset()
+    pairs: Set[tuple[KeyAndZip, KeyAndZip]] = frozenset()
     """The pairs of people who share one of these new blocking keys."""
     namesakes: Iterable[tuple[str, Set[str]]] = ()
     """The patient IDs that seem to cover several people, each with the evidence."""
-    earlier_pairs: Set[tuple[Form, Form]] = frozenset()
+    earlier_pairs: Set[tuple[KeyAndZip, KeyAndZip]] = frozenset()
     """The pairs that already shared a blocking key before these records arrived."""
     uncounted: Uncounted = field(default_factory=dict)
     """The names, streets and phones that must still be added to the frequency counts."""
 
 
-def clues_of(one: Entry, born_on: str = "") -> set[str]:
+def hash_blocking_keys(entry: ParsedRecord, born_on: str = "") -> set[str]:
     """Return the blocking keys of a record, or those that it would have with another birth date."""
-    hashes = number_clues(one, born_on)
-    if phone := phone_of(one):
-        hashes.add(_hash_with_birth_date(one, born_on, "phone", phone))
+    hashes = hash_identity_numbers(entry, born_on)
+    if phone := read_phone(entry):
+        hashes.add(_hash_with_birth_date(entry, born_on, "phone", phone))
     return hashes
 
 
-def phone_of(one: Entry) -> str:
+def read_phone(entry: ParsedRecord) -> str:
     """Return the digits of a record's phone number, or an empty string for a placeholder."""
-    return phone_in(one.original(_PHONE_FIELD))
+    return normalize_phone(entry.original(_PHONE_FIELD))
 
 
-def number_clues(one: Entry, born_on: str = "") -> set[str]:
+def hash_identity_numbers(entry: ParsedRecord, born_on: str = "") -> set[str]:
     """Return a blocking key for each identity number. Many records lack the issuer, so it counts only if it is the pharmacy."""
     hashes = set()
-    for number in one.traits.numbers:
-        issuer = number.issuer if number.issuer == one.row["dispenser"] else ""
-        hashes.add(_hash_with_birth_date(one, born_on, number.kind, issuer, number.text))
+    for number in entry.traits.numbers:
+        issuer = number.issuer if number.issuer == entry.row["dispenser"] else ""
+        hashes.add(_hash_with_birth_date(entry, born_on, number.kind, issuer, number.text))
     return hashes
 
 
-def _hash_with_birth_date(entry: Entry, born_on: str, *values: str) -> str:
+def _hash_with_birth_date(entry: ParsedRecord, born_on: str, *values: str) -> str:
     return keyed_hash(born_on or entry.row["patient_born_on"], *values)[:KEY_DIGITS]
 
 
-async def notice_in(tx: Transaction, span: Span) -> Noticed:
+async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan:
     """Compare the blocking keys of a range of records with all those that are stored."""
     rows = await blocking_keys.records_in(tx, span)
-    human_entries = [entry for entry in differing_in(rows) if entry.traits.animal is None]
+    human_entries = [entry for entry in parse_distinct_records(rows) if entry.traits.animal is None]
     seen = _collect_blocking_keys(human_entries)
     hashes = {blocking_key.clue for blocking_key in seen}
     stored = set(await blocking_keys.holders(tx, hashes)) if hashes else set()
@@ -88,24 +88,24 @@ async def notice_in(tx: Transaction, span: Span) -> Noticed:
 
     keys_with_new_traits = {blocking_key.clue for blocking_key in new if _is_patient_key(blocking_key)}
     shared_keys = {key for key in keys_with_new_traits if len(holders_by_hash[key]) > 1}
-    patients = await known_under(tx, shared_keys)
-    return Noticed(
+    patients = await load_patients(tx, shared_keys)
+    return BlockingKeyScan(
         clues=new,
         pairs=_pair_holders(new, holders_by_hash),
         namesakes=[(patient.decided_id, patient.evidence) for patient in patients if patient.evidence],
         earlier_pairs=_pair_holders(seen - new, holders_by_hash),
-        uncounted=await uncounted_in(tx, (entry.form for entry in human_entries)),
+        uncounted=await find_uncounted_values(tx, (entry.form for entry in human_entries)),
     )
 
 
-def _collect_blocking_keys(entries: Iterable[Entry]) -> set[Clue]:
+def _collect_blocking_keys(entries: Iterable[ParsedRecord]) -> set[Clue]:
     collected = set()
     no_traits = Traits()
     for entry in entries:
-        for hashed in clues_of(entry):
+        for hashed in hash_blocking_keys(entry):
             collected.add(Clue(hashed, entry.key, entry.zip))
         if entry.traits != no_traits:
-            collected.add(Clue(entry.key, entry.traits.id_under(entry.key), ""))
+            collected.add(Clue(entry.key, entry.traits.build_patient_id(entry.key), ""))
     return collected
 
 
@@ -121,7 +121,9 @@ def _group_by_hash(all_keys: Iterable[Clue]) -> Mapping[str, list[Clue]]:
     return holders_by_hash
 
 
-def _pair_holders(selected: Iterable[Clue], holders_by_hash: Mapping[str, list[Clue]]) -> set[tuple[Form, Form]]:
+def _pair_holders(
+    selected: Iterable[Clue], holders_by_hash: Mapping[str, list[Clue]]
+) -> set[tuple[KeyAndZip, KeyAndZip]]:
     """Pair the holder of each selected blocking key with every other holder of the same hash."""
     pairs = set()
     for blocking_key in selected:

@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from handlers.patients.keys import Person
-from handlers.patients.model import Counts
-from handlers.patients.names import sounds_of
-from handlers.patients.namesakes import Entry, differing
-from handlers.patients.normalization import identity_in, identity_of
-from handlers.patients.persons import Known, known_with
+from handlers.patients.model import ValueFrequencies
+from handlers.patients.names import encode_name_sounds
+from handlers.patients.namesakes import ParsedRecord, select_distinct_records
+from handlers.patients.normalization import build_identity, read_identity
+from handlers.patients.persons import LoadedPatient, load_patients_with_unprojected
 from handlers.patients.phonetic_index import sound_number
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.unprojected_records import UnprojectedRecords
 from store.contract import Transaction
 from store.patients import identities
 from store.patients.identities import Identity
@@ -33,11 +33,11 @@ class Candidates:
     """Everything that one search has loaded so far."""
 
     tx: Transaction
-    known: dict[str, Known]
+    known: dict[str, LoadedPatient]
     """The patients whose records have been loaded, by patient ID."""
-    unread: Unread
+    unread: UnprojectedRecords
     """The cache of records that await projection."""
-    counts: Counts = field(default_factory=Counts)
+    counts: ValueFrequencies = field(default_factory=ValueFrequencies)
     """The frequencies of names, streets and phones."""
     _keys: set[str] = field(default_factory=set)
     """The patient keys whose records have been loaded."""
@@ -51,11 +51,15 @@ class Candidates:
     ) -> set[Identity]:
         """Return the candidates with this birth date, or with similar-sounding names and a related date or ZIP code."""
         await self.unread.read([born_on])  # This comes before the index, because the projection may advance meanwhile.
-        similar_sounding = await self.unread_alike(last_name, first_name)
+        similar_sounding = await self.find_unprojected_by_sound(last_name, first_name)
         indexed = await identities.candidates(
-            self.tx, born_on=born_on, sounds=sounds_of(last_name, first_name), zip_code=zip_code, is_animal=animals
+            self.tx,
+            born_on=born_on,
+            sounds=encode_name_sounds(last_name, first_name),
+            zip_code=zip_code,
+            is_animal=animals,
         )
-        unindexed = [identity_in(row) for row in self.unread.of_day(born_on)]
+        unindexed = [read_identity(row) for row in self.unread.of_day(born_on)]
         for identity in similar_sounding:
             if identities.is_near(identity, born_on=born_on, zip_code=zip_code):
                 unindexed.append(identity)
@@ -64,14 +68,16 @@ class Candidates:
         self.unread.note({identity.patient_key: identity.born_on for identity in candidates})
         return candidates
 
-    async def unread_alike(self, last_name: str, first_name: str) -> set[Identity]:
+    async def find_unprojected_by_sound(self, last_name: str, first_name: str) -> set[Identity]:
         """Return the patients in unread records whose names sound like these."""
-        sounds = sounds_of(last_name, first_name)
+        sounds = encode_name_sounds(last_name, first_name)
         if sounds not in self._alike:
             rows = await self.unread.of_sound(sound_number(last_name, first_name))
             people = map(Person._make, rows)
             self._alike[sounds] = {
-                identity_of(person) for person in people if sounds_of(person.last_name, person.first_name) == sounds
+                build_identity(person)
+                for person in people
+                if encode_name_sounds(person.last_name, person.first_name) == sounds
             }
         return self._alike[sounds]
 
@@ -81,10 +87,10 @@ class Candidates:
         batch = new_keys[:_KEYS_MAX]
         if batch:
             self._keys.update(batch)
-            patients = await known_with(self.unread, batch)
+            patients = await load_patients_with_unprojected(self.unread, batch)
             self.known |= {patient.patient_id: patient for patient in patients}
 
-    async def near(self, forms: Iterable[Identity], *, animals: bool) -> set[Identity]:
+    async def find_unloaded_candidates(self, forms: Iterable[Identity], *, animals: bool) -> set[Identity]:
         """Return the candidates for the index entries in ``forms``, except those whose records are already loaded."""
         candidates = set()
         for identity in forms:
@@ -101,6 +107,6 @@ def best_first(scored: Iterable[tuple[bool, float, Identity]]) -> list[tuple[boo
     return sorted(scored, reverse=True)
 
 
-def identities_in(entries: Iterable[Entry]) -> set[Identity]:
+def collect_identities(entries: Iterable[ParsedRecord]) -> set[Identity]:
     """Return the index entries for some parsed records."""
-    return {identity_in(entry.row, entry.key) for entry in differing(entries)}
+    return {read_identity(entry.row, entry.key) for entry in select_distinct_records(entries)}

@@ -14,8 +14,8 @@ from pydantic import JsonValue
 
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.patients.keys import key_and_part
-from handlers.patients.lookup import concerned_by, named
+from handlers.patients.keys import split_patient_id
+from handlers.patients.lookup import load_patient_lookup, resolve_patient
 from handlers.registry import handles
 from messages.patient import (
     PatientAlertPosted,
@@ -148,7 +148,7 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     if not await patients.tell_apart(context.tx, key, _build_decision(context)):
         raise Refuse("told_apart", "The persons of this key are told apart already.", field="patient_id")
     await _queue_recount(context, key, "told_apart")
-    lookup = await concerned_by(context.tx, [key])
+    lookup = await load_patient_lookup(context.tx, [key])
     records = await treatments.records_since(context.tx, {key: 0})  # Starting from 0 selects all of them.
     owners = {lookup.owner_of(record) for record in records}
     patient_ids: list[JsonValue] = [*sorted(owner for owner in owners if owner)]
@@ -183,7 +183,7 @@ async def _check_not_merged(context: HandlerContext[Any], message: PatientToldAp
 
 async def _check_ids_are_unambiguous(context: HandlerContext[PatientMerged], ids: Set[str]) -> None:
     """Refuse ids that do not name exactly one person."""
-    key_and_suffix_by_id = {patient_id: key_and_part(patient_id) for patient_id in sorted(ids)}
+    key_and_suffix_by_id = {patient_id: split_patient_id(patient_id) for patient_id in sorted(ids)}
     separations = await patients.told_apart(context.tx, (key for key, _ in key_and_suffix_by_id.values()))
     for patient_id, (key, suffix) in key_and_suffix_by_id.items():
         field = "patient_id" if patient_id == context.message.patient_id else "same_as"
@@ -198,7 +198,7 @@ async def _check_ids_are_unambiguous(context: HandlerContext[PatientMerged], ids
 async def alert_posted(context: HandlerContext[PatientAlertPosted]) -> Done:
     """Store the alert with its author. Only the administrators see it, in their digest (rule 28)."""
     message = context.message
-    patient = await named(context.tx, message.patient)
+    patient = await resolve_patient(context.tx, message.patient)
     is_new = await alerts.post(
         context.tx, message, patient_key=patient.key, part=patient.part, now=context.now, seq=context.seq
     )

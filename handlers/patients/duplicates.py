@@ -18,13 +18,13 @@ from functools import partial
 from typing import Final
 
 from handlers.patients import model
-from handlers.patients.blocking_keys import Form, Noticed, notice_in
+from handlers.patients.blocking_keys import BlockingKeyScan, KeyAndZip, scan_for_blocking_keys
 from handlers.patients.keys import Person, patient_key, short_zip
-from handlers.patients.model import Counts, Verdict, best_of, compare, may_reach
-from handlers.patients.name_variants import form_of_identity
-from handlers.patients.names import sound_of, sounds_of
-from handlers.patients.namesakes import differing_in
-from handlers.patients.search import persons_of
+from handlers.patients.model import ComparisonResult, ValueFrequencies, compare, compare_patients, may_reach
+from handlers.patients.name_variants import build_index_variant
+from handlers.patients.names import encode_name_sounds, encode_sound
+from handlers.patients.namesakes import parse_distinct_records
+from handlers.patients.search import resolve_patient_ids
 from handlers.patients.value_frequencies import read_counts
 from store.contract import Transaction
 from store.history import fills
@@ -49,7 +49,7 @@ _EVIDENCE: Final = frozenset({"last name", "first name", "birth date", "identity
 """The fields that stored evidence names. Another word would be new evidence, and would reopen declined proposals (rule 118)."""
 _UNKNOWN_SOUND: Final = "-"
 
-Pair = tuple[Form, Form]
+Pair = tuple[KeyAndZip, KeyAndZip]
 """Two people, each identified by a patient key and a ZIP code."""
 
 
@@ -65,7 +65,7 @@ class Comparison:
     """The evidence for each pair of patient IDs to propose."""
     is_any_new: bool
     """Whether the batch had any new index entries or records."""
-    noticed: Noticed = field(default_factory=Noticed)
+    noticed: BlockingKeyScan = field(default_factory=BlockingKeyScan)
     """The result of scanning the new records for blocking keys."""
     end: Position | None = None
     """Where the next batch starts. If this is None, it starts at the message after ``upto``."""
@@ -75,7 +75,7 @@ class Comparison:
 
 async def compare_new(tx: Transaction) -> Comparison:
     """Search the next batch of new index entries and records for duplicates. This writes nothing."""
-    counts = Counts()
+    counts = ValueFrequencies()
     new_identities = await identities.not_compared(tx, most=_IDENTITIES_MAX)
     compared, new_pairs = await _pair_new_identities(tx, new_identities, counts)
 
@@ -86,7 +86,7 @@ async def compare_new(tx: Transaction) -> Comparison:
     )  # A span is a range of records.
     has_records = span.end != start
     shared_prescriptions = await _find_shared_prescriptions(tx, span) if has_records else {}
-    scan = await notice_in(tx, span) if has_records else Noticed()
+    scan = await scan_for_blocking_keys(tx, span) if has_records else BlockingKeyScan()
     new_pairs |= scan.pairs
 
     verdicts = await _select_probable_pairs(tx, new_pairs | scan.earlier_pairs, counts)
@@ -103,11 +103,11 @@ async def compare_new(tx: Transaction) -> Comparison:
 
 
 async def _pair_new_identities(
-    tx: Transaction, new_identities: Sequence[Identity], counts: Counts
+    tx: Transaction, new_identities: Sequence[Identity], counts: ValueFrequencies
 ) -> tuple[dict[Identity, str], set[Pair]]:
     """Return the index entries that were compared, with the phonetic codes of their last names, and the similar pairs."""
-    sounds = {identity: sound_of(identity.last_name) or _UNKNOWN_SOUND for identity in new_identities}
-    await read_counts(tx, map(form_of_identity, new_identities), counts)
+    sounds = {identity: encode_sound(identity.last_name) or _UNKNOWN_SOUND for identity in new_identities}
+    await read_counts(tx, map(build_index_variant, new_identities), counts)
     compared = {}
     pairs: set[Pair] = set()
     for identity in new_identities:
@@ -122,7 +122,7 @@ async def _pair_new_identities(
 async def _collect_evidence(
     tx: Transaction,
     shared_prescriptions: Mapping[Pair, set[str]],
-    verdicts: Mapping[Pair, Verdict],
+    verdicts: Mapping[Pair, ComparisonResult],
     new_pairs: Set[Pair],
 ) -> tuple[dict[tuple[str, str], set[str]], dict[tuple[str, str], int]]:
     """Return the evidence and the best score for each pair of current patient IDs.
@@ -130,7 +130,7 @@ async def _collect_evidence(
     A pair that is not new counts only if it has no proposal yet.
     """
     people = {person for pair in (*shared_prescriptions, *verdicts) for person in pair}
-    patient_ids = await persons_of(tx, people)
+    patient_ids = await resolve_patient_ids(tx, people)
     evidence: dict[tuple[str, str], set[str]] = defaultdict(set)
     scores: dict[tuple[str, str], int] = {}
     for (person, other), reasons in shared_prescriptions.items():
@@ -147,7 +147,7 @@ async def _collect_evidence(
     return evidence, scores
 
 
-def writes_of(result: Comparison, *, now: datetime) -> Iterator[Callable[[Transaction], Awaitable[None]]]:
+def plan_writes(result: Comparison, *, now: datetime) -> Iterator[Callable[[Transaction], Awaitable[None]]]:
     """Yield the transactions that store a batch. Only the last one advances the search, and the others are idempotent."""
     merge_proposals = sorted(result.found.items())
     # A proposal to separate namesakes has no second ID.
@@ -180,36 +180,38 @@ async def _store_progress(tx: Transaction, result: Comparison) -> None:
 
 
 async def _find_similar_identities(
-    tx: Transaction, identity: Identity, batch_sounds: Mapping[Identity, str], counts: Counts
+    tx: Transaction, identity: Identity, batch_sounds: Mapping[Identity, str], counts: ValueFrequencies
 ) -> list[Identity]:
     """Return the index entries whose records may show that they are the same person as ``identity``.
 
     ``batch_sounds`` has the entries of the current batch, which the phonetic index of last names does not have yet.
     """
-    name_sounds = sounds_of(identity.last_name, identity.first_name)
+    name_sounds = encode_name_sounds(identity.last_name, identity.first_name)
     last_sound = batch_sounds[identity]
     by_date_or_sound = await identities.candidates(
         tx, born_on=identity.born_on, sounds=name_sounds, zip_code=identity.zip, is_animal=False
     )
     by_zip = await identities.same_home(tx, last_sound=last_sound, zip_code=identity.zip)
     in_batch = [other for other, sound in batch_sounds.items() if sound == last_sound and other.zip == identity.zip]
-    variant = form_of_identity(identity)
+    variant = build_index_variant(identity)
     similar = []
     for other in {*by_date_or_sound, *by_zip, *in_batch}:
         if other.patient_key == identity.patient_key:
             continue
-        verdict = compare(variant, form_of_identity(other), counts)
+        verdict = compare(variant, build_index_variant(other), counts)
         if may_reach(verdict, "probable"):
             similar.append(other)
     return similar
 
 
-async def _select_probable_pairs(tx: Transaction, pairs: Collection[Pair], counts: Counts) -> Mapping[Pair, Verdict]:
+async def _select_probable_pairs(
+    tx: Transaction, pairs: Collection[Pair], counts: ValueFrequencies
+) -> Mapping[Pair, ComparisonResult]:
     """Return the pairs that are probably one person, judged by their full records."""
-    variants_by_person: dict[Form, set[model.Form]] = defaultdict(set)
+    variants_by_person: dict[KeyAndZip, set[model.NameVariant]] = defaultdict(set)
     for key in sorted({key for pair in pairs for key, _zip in pair}):
         rows = await fills.of_keys(tx, [key], from_on=date.min, to_on=date.max, most=_FILLS_MAX)
-        for entry in differing_in(rows):
+        for entry in parse_distinct_records(rows):
             if entry.traits.animal is None:
                 variants_by_person[entry.key, entry.zip].add(entry.form)
     await read_counts(tx, (variant for variants in variants_by_person.values() for variant in variants), counts)
@@ -217,13 +219,13 @@ async def _select_probable_pairs(tx: Transaction, pairs: Collection[Pair], count
     probable = {}
     for person, other in sorted(pairs):
         if person in variants_by_person and other in variants_by_person:
-            verdict = best_of(variants_by_person[person], variants_by_person[other], counts)
+            verdict = compare_patients(variants_by_person[person], variants_by_person[other], counts)
             if verdict.is_probable:
                 probable[person, other] = verdict
     return probable
 
 
-def _describe_evidence(verdict: Verdict) -> set[str]:
+def _describe_evidence(verdict: ComparisonResult) -> set[str]:
     same = {f"same {field_name}" for field_name in verdict.agrees if field_name in _EVIDENCE}
     return same | {f"similar {field_name}" for field_name in verdict.resembles}
 

@@ -1,7 +1,7 @@
 """Find other patients who may be the same person as a patient whom a search found (rule 85).
 
-These hints come from comparing the patients' records, not from what the user typed. A name variant (``Form``) is one way in
-which records describe a patient, an ``Entry`` is a parsed record, and an ``Identity`` is an entry in the search index. The
+These hints come from comparing the patients' records, not from what the user typed. A name variant is one way in
+which records describe a patient, a ``ParsedRecord`` is a parsed record, and an ``Identity`` is an entry in the search index. The
 likeness of two patients is "none", "weak", "probable" or "same". A proposal is a possible match for an administrator to decide.
 
 A patient's ``decided_id`` is their ID by administrators' decisions alone. Every ID begins with the patient key, a hash of the
@@ -14,16 +14,16 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
 from handlers.patients.birth_dates import has_same_name, keys_to_compare
-from handlers.patients.blocking_keys import clues_of
-from handlers.patients.candidates import Candidates, best_first, identities_in
+from handlers.patients.blocking_keys import hash_blocking_keys
+from handlers.patients.candidates import Candidates, best_first, collect_identities
 from handlers.patients.keys import KEY_DIGITS
-from handlers.patients.matches import Match, match_of
-from handlers.patients.matching import POINTS_MIN, Names, Wanted, animal_points, is_similar_name
-from handlers.patients.model import Form, Likeness, Verdict, best_of, compare, may_reach
-from handlers.patients.name_variants import form_of_identity
-from handlers.patients.namesakes import Entry, differing, entries_in, forms_in
-from handlers.patients.normalization import identity_in
-from handlers.patients.persons import Known, entries_of
+from handlers.patients.matches import Match, build_match
+from handlers.patients.matching import POINTS_MIN, Names, PatientQuery, is_similar_name, score_animal
+from handlers.patients.model import ComparisonResult, Likeness, NameVariant, compare, compare_patients, may_reach
+from handlers.patients.name_variants import build_index_variant
+from handlers.patients.namesakes import ParsedRecord, collect_name_variants, parse_records, select_distinct_records
+from handlers.patients.normalization import read_identity
+from handlers.patients.persons import LoadedPatient, select_patient_records
 from handlers.patients.value_frequencies import read_counts
 from store.patients import blocking_keys, proposals
 from store.patients.identities import Identity
@@ -45,7 +45,7 @@ class Hints:
         candidates = self._candidates
         await candidates.unread.read(born_on)
         await candidates.read(patient_id[:KEY_DIGITS] for patient_id in people)
-        own_entries = entries_of(people, [*candidates.known.values()])
+        own_entries = select_patient_records(people, [*candidates.known.values()])
         if not own_entries:
             return []
         own_fill_keys = {entry.record for entry in own_entries}
@@ -59,27 +59,27 @@ class Hints:
         if any(entry.traits.animal is not None for entry in own_entries):
             return await self._find_similar_animals(own_entries)
 
-        own_variants = forms_in(own_entries)
+        own_variants = collect_name_variants(own_entries)
         await self._load_similar_people(own_entries, own_variants)
         await self._load_people_with_other_birth_dates(own_entries)
         others = self._list_other_people(own_fill_keys)
         if others:
             other_entries = [entry for _, entries in others for entry in entries]
-            await read_counts(candidates.tx, forms_in([*own_entries, *other_entries]), candidates.counts)
+            await read_counts(candidates.tx, collect_name_variants([*own_entries, *other_entries]), candidates.counts)
 
         matches = []
         for patient, entries in others:
-            entry_by_variant = {entry.form: entry for entry in differing(entries)}
-            verdict = best_of(own_variants, entry_by_variant, candidates.counts)
+            entry_by_variant = {entry.form: entry for entry in select_distinct_records(entries)}
+            verdict = compare_patients(own_variants, entry_by_variant, candidates.counts)
             if verdict.likeness != "none" or patient.decided_id in proposed_ids:
                 _own_variant, best_variant = verdict.forms
                 entry = entry_by_variant[best_variant]
-                match = match_of(patient, identity_in(entry.row, entry.key), verdict.bits, is_exact=False)
+                match = build_match(patient, read_identity(entry.row, entry.key), verdict.bits, is_exact=False)
                 likeness = await self._decide_likeness(verdict, patient, own_patients)
                 matches.append(replace(match, likeness=likeness, verdict=verdict))
         return sorted(matches, key=lambda match: (match.likeness == "weak", -match.points, match.patient_id))
 
-    def _list_other_people(self, own_fill_keys: Set[RecordKey]) -> list[tuple[Known, list[Entry]]]:
+    def _list_other_people(self, own_fill_keys: Set[RecordKey]) -> list[tuple[LoadedPatient, list[ParsedRecord]]]:
         """Return each loaded person who has records other than these fills, with those records."""
         others = []
         for patient in self._candidates.known.values():
@@ -104,13 +104,13 @@ class Hints:
         await read_counts(candidates.tx, all_variants, candidates.counts)
         return [await self._compare_with_nearest(match, variants_by_id) for match in listed]
 
-    async def _compare_with_nearest(self, match: Match, variants_by_id: Mapping[str, set[Form]]) -> Match:
+    async def _compare_with_nearest(self, match: Match, variants_by_id: Mapping[str, set[NameVariant]]) -> Match:
         candidates = self._candidates
         own_variants = variants_by_id.get(match.patient_id)
         if not own_variants:  # This is an animal.
             return match
         verdicts = {
-            patient_id: best_of(own_variants, variants, candidates.counts)
+            patient_id: compare_patients(own_variants, variants, candidates.counts)
             for patient_id, variants in variants_by_id.items()
             if patient_id != match.patient_id
         }
@@ -122,7 +122,9 @@ class Hints:
         likeness = await self._decide_likeness(verdict, patient, [candidates.known[nearest_id]])
         return replace(match, likeness=likeness, verdict=verdict)
 
-    async def _decide_likeness(self, verdict: Verdict, person: Known, others: Iterable[Known]) -> Likeness:
+    async def _decide_likeness(
+        self, verdict: ComparisonResult, person: LoadedPatient, others: Iterable[LoadedPatient]
+    ) -> Likeness:
         """Return the likeness to show between a person and some others. Human decisions and observations override the model."""
         likeness: Likeness = "weak"
         for other in others:
@@ -140,17 +142,17 @@ class Hints:
                 likeness = "probable"
         return likeness
 
-    async def _find_similar_animals(self, own_entries: Sequence[Entry]) -> list[Match]:
+    async def _find_similar_animals(self, own_entries: Sequence[ParsedRecord]) -> list[Match]:
         """Return the animals that have a similar name and a similar owner."""
-        own_identities = identities_in(own_entries)
+        own_identities = collect_identities(own_entries)
         own_fill_keys = {entry.record for entry in own_entries}
         queries = [
-            Wanted(Names.written(identity.last_name, identity.first_name), identity.born_on, zip=identity.zip)
+            PatientQuery(Names.written(identity.last_name, identity.first_name), identity.born_on, zip=identity.zip)
             for identity in own_identities
         ]
         scored = []
-        for identity in await self._candidates.near(own_identities, animals=True):
-            best_score = max(animal_points(query, identity) for query in queries)
+        for identity in await self._candidates.find_unloaded_candidates(own_identities, animals=True):
+            best_score = max(score_animal(query, identity) for query in queries)
             scored.append((False, best_score, identity))  # False means that it is not an exact match.
         await self._candidates.read(
             identity.patient_key for _, score, identity in best_first(scored) if score >= POINTS_MIN
@@ -161,34 +163,38 @@ class Hints:
             oldest_entry = patient.entries[0]
             if not patient.is_animal or oldest_entry.record in own_fill_keys:
                 continue
-            identities = identities_in(patient.entries)
+            identities = collect_identities(patient.entries)
             score, best_identity = max(
-                (animal_points(query, identity), identity) for identity in identities for query in queries
+                (score_animal(query, identity), identity) for identity in identities for query in queries
             )
             if score >= POINTS_MIN and any(_may_be_same_animal(oldest_entry, entry) for entry in own_entries):
-                matches.append(match_of(patient, best_identity, score, is_exact=False))
+                matches.append(build_match(patient, best_identity, score, is_exact=False))
         return sorted(matches, key=lambda match: -match.points)
 
-    async def _load_people_with_other_birth_dates(self, own_entries: Sequence[Entry]) -> None:
+    async def _load_people_with_other_birth_dates(self, own_entries: Sequence[ParsedRecord]) -> None:
         """Load the records of people who have the same names but another birth date."""
         candidates = self._candidates
         unindexed: set[Identity] = set()
-        for own_identity in identities_in(own_entries):
-            similar_sounding = await candidates.unread_alike(own_identity.last_name, own_identity.first_name)
+        for own_identity in collect_identities(own_entries):
+            similar_sounding = await candidates.find_unprojected_by_sound(
+                own_identity.last_name, own_identity.first_name
+            )
             unindexed.update(identity for identity in similar_sounding if has_same_name(identity, own_identity))
         candidates.unread.note({identity.patient_key: identity.born_on for identity in unindexed})
         await candidates.read(await keys_to_compare(candidates.tx, own_entries, unindexed))
 
-    async def _load_similar_people(self, own_entries: Sequence[Entry], own_variants: Collection[Form]) -> None:
+    async def _load_similar_people(
+        self, own_entries: Sequence[ParsedRecord], own_variants: Collection[NameVariant]
+    ) -> None:
         """Load the records of people who share a blocking key, or whose index entry could be at least a weak match."""
         candidates = self._candidates
         # The index has no identity numbers, streets or phones to compare with.
         reduced_variants = {variant._replace(numbers=(), street="", phone="") for variant in own_variants}
-        identities = await candidates.near(identities_in(own_entries), animals=False)
+        identities = await candidates.find_unloaded_candidates(collect_identities(own_entries), animals=False)
         await read_counts(candidates.tx, reduced_variants if identities else (), candidates.counts)
         scored = []
         for identity in identities:
-            other_variant = form_of_identity(identity)
+            other_variant = build_index_variant(identity)
             for variant in reduced_variants:
                 verdict = compare(variant, other_variant, candidates.counts)
                 if may_reach(verdict, "weak"):
@@ -197,18 +203,18 @@ class Hints:
         similar_keys = [identity.patient_key for _, _, identity in best_first(scored)]
         await candidates.read([*linked_keys, *similar_keys])
 
-    async def _find_linked_patient_keys(self, own_entries: Sequence[Entry]) -> list[str]:
+    async def _find_linked_patient_keys(self, own_entries: Sequence[ParsedRecord]) -> list[str]:
         """Return the patient keys that share a blocking key: the birth date together with a phone or identity number."""
-        own_hashes = {hashed for entry in differing(own_entries) for hashed in clues_of(entry)}
+        own_hashes = {hashed for entry in select_distinct_records(own_entries) for hashed in hash_blocking_keys(entry)}
         if not own_hashes:
             return []
         stored = await blocking_keys.holders(self._candidates.tx, own_hashes)
         patient_keys = [blocking_key.holder for blocking_key in stored]
-        unindexed_entries = differing(entries_in(self._candidates.unread.rows))
-        return patient_keys + [entry.key for entry in unindexed_entries if own_hashes & clues_of(entry)]
+        unindexed_entries = select_distinct_records(parse_records(self._candidates.unread.rows))
+        return patient_keys + [entry.key for entry in unindexed_entries if own_hashes & hash_blocking_keys(entry)]
 
 
-def _are_clearly_separated(verdict: Verdict, person: Known, other: Known) -> bool:
+def _are_clearly_separated(verdict: ComparisonResult, person: LoadedPatient, other: LoadedPatient) -> bool:
     """Return whether an administrator's separation of two people under one key settles that they are different.
 
     It does not if either one's records fit several people, or if they look like one person who moved to another ZIP code.
@@ -217,7 +223,7 @@ def _are_clearly_separated(verdict: Verdict, person: Known, other: Known) -> boo
     return not (person.is_unclear or other.is_unclear or has_moved)
 
 
-def _may_be_same_animal(entry: Entry, other: Entry) -> bool:
+def _may_be_same_animal(entry: ParsedRecord, other: ParsedRecord) -> bool:
     """Return whether two animals have similar names, or one of them has no name."""
     name = entry.traits.animal
     other_name = other.traits.animal

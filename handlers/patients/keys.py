@@ -66,7 +66,7 @@ def _hash_person(person: Person, last: Iterable[str], first: Iterable[str]) -> s
     return keyed_hash(species, *names, person.born_on, sex_or_zip)[:KEY_DIGITS]
 
 
-def part_of(key: str, zip_code: str, *facts: str) -> str:
+def hash_id_suffix(key: str, zip_code: str, *facts: str) -> str:
     """Return eight digits that separate patients with the same key. They are made from the ZIP code and further facts."""
     return keyed_hash(key, short_zip(zip_code), *facts)[:_SUFFIX_DIGITS]
 
@@ -76,7 +76,7 @@ def short_zip(zip_code: str) -> str:
     return "".join(zip_code.split()).upper()[:_ZIP_DIGITS]
 
 
-def key_and_part(patient_id: str) -> tuple[str, str]:
+def split_patient_id(patient_id: str) -> tuple[str, str]:
     """Return the key at the beginning of an id, and the part that names one person. The part is empty if nobody was separated."""
     return patient_id[:KEY_DIGITS], patient_id[KEY_DIGITS:]
 

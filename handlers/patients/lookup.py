@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 
 from handlers.outcomes import Refuse
-from handlers.patients.keys import KEY_DIGITS, Person, key_and_part, part_of, patient_key
-from handlers.patients.namesakes import Entry, entries_in, evidence_of_namesakes, namesakes
+from handlers.patients.keys import KEY_DIGITS, Person, hash_id_suffix, patient_key, split_patient_id
+from handlers.patients.namesakes import ParsedRecord, evidence_of_namesakes, group_by_traits, parse_records
 from handlers.program.dates import earliest_days
 from messages.patient import IdentifyingFacts, NamedPatient
 from store.contract import Row, Transaction
@@ -26,7 +26,7 @@ from store.reviews.treatments import PatientRecord, RecordKey
 
 
 @dataclass(frozen=True, slots=True)
-class Named:
+class ResolvedPatient:
     """The patient that a message names: the key, the ID's suffix (which may be empty), and the current patient ID."""
 
     key: str
@@ -34,7 +34,7 @@ class Named:
     patient_id: str
 
 
-async def named(tx: Transaction, patient: NamedPatient) -> Named:
+async def resolve_patient(tx: Transaction, patient: NamedPatient) -> ResolvedPatient:
     """Return the patient that a message names. Refuse an ID that two people share."""
     key, suffix = _derive_key_and_suffix(patient)
     is_separated, patient_id = await patients.resolve(tx, key, suffix)
@@ -44,10 +44,10 @@ async def named(tx: Transaction, patient: NamedPatient) -> Named:
             "Two people share this id. Give the ZIP code too, or the id of one of them.",
             field="patient",
         )
-    return Named(key, suffix, patient_id)
+    return ResolvedPatient(key, suffix, patient_id)
 
 
-def key_of(patient: NamedPatient) -> str:
+def derive_patient_key(patient: NamedPatient) -> str:
     """Return the key of the patient that a message names. Other people may have the same key."""
     key, _suffix = _derive_key_and_suffix(patient)
     return key
@@ -56,12 +56,12 @@ def key_of(patient: NamedPatient) -> str:
 def _derive_key_and_suffix(patient: NamedPatient) -> tuple[str, str]:
     details = patient.facts  # A message gives either the patient's details or an ID.
     if details is None:
-        return key_and_part(patient.patient_id or "")
-    key = patient_key(person_in(details))
-    return key, part_of(key, details.zip)
+        return split_patient_id(patient.patient_id or "")
+    key = patient_key(build_person(details))
+    return key, hash_id_suffix(key, details.zip)
 
 
-def person_in(facts: IdentifyingFacts) -> Person:
+def build_person(facts: IdentifyingFacts) -> Person:
     """Return the patient that the details in a message describe."""
     born_on = facts.date_of_birth.isoformat()
     return Person(facts.last_name, facts.first_name, born_on, facts.gender, facts.zip, facts.species)
@@ -123,16 +123,16 @@ class PatientLookup:
         unmerged_id = self._find_separated_id(key, record.zip, record.key) if key in self._sharers else key
         return self._by_id.get(unmerged_id)
 
-    def owner_of_entry(self, one: Entry) -> str | None:
+    def owner_of_entry(self, one: ParsedRecord) -> str | None:
         """Return the current patient ID of a parsed record, or None if this lookup does not cover that patient."""
         return self._by_id.get(self.id_of_entry(one))
 
-    def id_of_entry(self, one: Entry) -> str:
+    def id_of_entry(self, one: ParsedRecord) -> str:
         """Return the ID that the patient of a parsed record had before any merge."""
         return self._find_separated_id(one.key, one.zip, one.record) if one.key in self._sharers else one.key
 
     def _find_separated_id(self, key: str, zip_code: str, fill_key: RecordKey) -> str:
-        return self._within_zip.get(fill_key) or key + part_of(key, zip_code)
+        return self._within_zip.get(fill_key) or key + hash_id_suffix(key, zip_code)
 
     def reviewed_patients(self, review: Review) -> Iterable[str]:
         """Return the patients of a review. If it named only a shared key or ZIP code, these are all the people who share it."""
@@ -146,7 +146,7 @@ class PatientLookup:
         return {self._by_id[unmerged_id] for unmerged_id in possible_ids if unmerged_id in self._by_id}
 
 
-async def concerned_by(tx: Transaction, changed: Iterable[str], unread: Sequence[Row] = ()) -> PatientLookup:
+async def load_patient_lookup(tx: Transaction, changed: Iterable[str], unread: Sequence[Row] = ()) -> PatientLookup:
     """Return a lookup for the patients whom a change to these keys affects, including those without records.
 
     ``unread`` holds new records that are not indexed yet.
@@ -158,7 +158,7 @@ async def concerned_by(tx: Transaction, changed: Iterable[str], unread: Sequence
         affected_ids |= await patients.persons_with_data(tx, key)
     changed_separated_keys = _list_separated_keys(separations)
     for key, zip_code in await treatments.zips_of(tx, changed_separated_keys):
-        affected_ids.add(key + part_of(key, zip_code))
+        affected_ids.add(key + hash_id_suffix(key, zip_code))
     people = _SeparatedPeople()
     affected_ids |= await people.load(tx, changed_separated_keys, unread)
 
@@ -204,10 +204,10 @@ class _SeparatedPeople:
         if not keys:
             return set()
         rows = (*await fills.all_of_keys(tx, keys), *unprojected)
-        entries_by_zip_id: dict[str, list[Entry]] = defaultdict(list)
-        for entry in entries_in(rows):
+        entries_by_zip_id: dict[str, list[ParsedRecord]] = defaultdict(list)
+        for entry in parse_records(rows):
             if entry.key in keys:
-                entries_by_zip_id[entry.key + part_of(entry.key, entry.zip)].append(entry)
+                entries_by_zip_id[entry.key + hash_id_suffix(entry.key, entry.zip)].append(entry)
         patient_ids = set()
         for zip_id, entries in entries_by_zip_id.items():
             if await _has_namesakes(tx, zip_id, entries):
@@ -219,16 +219,16 @@ class _SeparatedPeople:
                     self.stands_for[earlier_id].add(patient_id)
         return patient_ids
 
-    def _separate_namesakes(self, entries: Sequence[Entry]) -> None:
-        for group in namesakes(entries):
+    def _separate_namesakes(self, entries: Sequence[ParsedRecord]) -> None:
+        for group in group_by_traits(entries):
             oldest = group.entries[0]
-            patient_id = oldest.traits.id_under(oldest.key, oldest.zip)
+            patient_id = oldest.traits.build_patient_id(oldest.key, oldest.zip)
             self.within_zip |= {entry.record: patient_id for entry in group.entries}
             if group.is_unclear:
                 self.unclear.add(patient_id)
 
 
-async def _has_namesakes(tx: Transaction, zip_id: str, entries: Sequence[Entry]) -> bool:
+async def _has_namesakes(tx: Transaction, zip_id: str, entries: Sequence[ParsedRecord]) -> bool:
     """Return whether the people in one ZIP code get their own IDs. An ID that an administrator has merged is not split."""
     are_people = all(entry.traits.animal is None for entry in entries)
     if not are_people or not evidence_of_namesakes(entries):

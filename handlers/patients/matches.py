@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from datetime import date
 from typing import Final
 
-from handlers.patients.model import Likeness, Verdict
-from handlers.patients.names import generation_of, repaired
-from handlers.patients.namesakes import animal_in, differing
-from handlers.patients.persons import Known
+from handlers.patients.model import ComparisonResult, Likeness
+from handlers.patients.names import parse_generation, repair_encoding
+from handlers.patients.namesakes import read_animal_name, select_distinct_records
+from handlers.patients.persons import LoadedPatient
 from messages.history_report import ListedPerson
 from store.patients.identities import Identity
 
@@ -38,7 +38,7 @@ class Match:
     animal_name: str | None = None
     likeness: Likeness | None = None
     """How sure it is that this is the same person as another patient in the result."""
-    verdict: Verdict | None = None
+    verdict: ComparisonResult | None = None
     """The comparison result, which says which fields agree and which differ."""
 
     def shown(self, no: int) -> ListedPerson:
@@ -60,24 +60,24 @@ class Match:
         )
 
 
-def match_of(one: Known, form: Identity, score: float, *, is_exact: bool) -> Match:
-    """Return the patient ``one`` as a match, under the spelling ``form``."""
-    newest = one.entries[-1]
+def build_match(patient: LoadedPatient, identity: Identity, score: float, *, is_exact: bool) -> Match:
+    """Return the patient as a match, under the spelling ``identity``."""
+    newest = patient.entries[-1]
     # A suffix such as Jr. may be the only difference between two people in a list, so add it to the name.
-    if newest.traits.generation and not generation_of(form.last_name):
+    if newest.traits.generation and not parse_generation(identity.last_name):
         suffix = newest.original(_NAME_SUFFIX).upper()
-        form = form._replace(last_name=f"{form.last_name} {suffix}".strip())
-    distinct_entries = differing(reversed(one.entries))
+        identity = identity._replace(last_name=f"{identity.last_name} {suffix}".strip())
+    distinct_entries = select_distinct_records(reversed(patient.entries))
     with_longest_middle = max(distinct_entries, key=lambda entry: len("".join(entry.traits.middle)))
     middle_name = ""
     if with_longest_middle.traits.middle:
-        middle_name = repaired(with_longest_middle.original(_MIDDLE_NAME)).upper()
+        middle_name = repair_encoding(with_longest_middle.original(_MIDDLE_NAME)).upper()
     return Match(
-        patient_id=one.patient_id,
-        identity=form,
+        patient_id=patient.patient_id,
+        identity=identity,
         points=score,
         is_exact=is_exact,
-        town=repaired(newest.original(_CITY)),
+        town=repair_encoding(newest.original(_CITY)),
         middle_name=middle_name,
-        animal_name=animal_in(newest.row["species"], newest.original),
+        animal_name=read_animal_name(newest.row["species"], newest.original),
     )

@@ -69,7 +69,7 @@ class Names:
 
 
 @dataclass(frozen=True)
-class Wanted:
+class PatientQuery:
     """The query: the person whom a user is looking for. Omitted values are empty, and dates are YYYY-MM-DD."""
 
     names: Names
@@ -78,24 +78,24 @@ class Wanted:
     zip: str = ""
 
 
-def is_exact(wanted: Wanted, one: Identity) -> bool:
+def is_exact_match(query: PatientQuery, identity: Identity) -> bool:
     """Return whether an index entry has the query's names and birth date, and not the opposite sex (rule 82).
 
     The caller checks the ZIP code and the middle name, because a person may have several.
     """
     return (
-        wanted.born_on == one.born_on
-        and wanted.names.both == Names.written(one.last_name, one.first_name).both
-        and not _is_other_sex(wanted.gender, one.gender)
+        query.born_on == identity.born_on
+        and query.names.both == Names.written(identity.last_name, identity.first_name).both
+        and not _is_other_sex(query.gender, identity.gender)
     )
 
 
-def animal_points(wanted: Wanted, one: Identity) -> float:
+def score_animal(query: PatientQuery, identity: Identity) -> float:
     """Return how well an animal's index entry fits the query."""
-    points = sum(_points_of_names(wanted.names, one))
-    points += birth_date_points(wanted.born_on, one.born_on)
-    points += _other_points(wanted.zip, wanted.gender, one)
-    if wanted.gender == one.gender and wanted.gender in _KNOWN_SEXES:
+    points = sum(_points_of_names(query.names, identity))
+    points += birth_date_points(query.born_on, identity.born_on)
+    points += _other_points(query.zip, query.gender, identity)
+    if query.gender == identity.gender and query.gender in _KNOWN_SEXES:
         points += _EQUAL_SEX
     return points
 

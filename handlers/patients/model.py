@@ -1,6 +1,6 @@
 """Decide whether two records describe the same patient, by the Fellegi-Sunter method (rules 29, 82, 85, 117).
 
-A name variant (``Form``) is one way in which a patient's name, birth date and other details were written. A patient key is a
+A name variant is one way in which a patient's name, birth date and other details were written. A patient key is a
 hash of the names, birth date and sex, which several people may share. Two variants are compared in three steps:
 
 1. Each field gets a comparison level, such as "equal", "slip" (one typing error) or "other" (different).
@@ -141,7 +141,7 @@ _CLOSE_LEVELS: Final = frozenset({"equal", "word", "nickname", "slip"})
 _AGREEING_LEVELS: Final = frozenset({"equal", "fitting", "child"})
 
 
-class Form(NamedTuple):
+class NameVariant(NamedTuple):
     """A name variant: one way in which a person was written, normalized for comparison. Unknown values are empty."""
 
     middle: tuple[str, ...] = ()
@@ -176,7 +176,7 @@ class Form(NamedTuple):
 
 
 @dataclass(slots=True)
-class Counts:
+class ValueFrequencies:
     """The frequencies of names, streets and phone numbers, as far as they have been loaded."""
 
     patients: int = 0
@@ -196,7 +196,7 @@ class Counts:
         return _UNIQUE_HOME_BITS - log2(max(key_count, _FAMILY_SIZE))
 
 
-class Verdict(NamedTuple):
+class ComparisonResult(NamedTuple):
     """The result of comparing two name variants."""
 
     stranger: float
@@ -207,7 +207,7 @@ class Verdict(NamedTuple):
     """The levels of last name, first name, birth date, sex, middle name, suffix and identity number."""
     home_bits: float
     """How much of ``stranger`` comes from the street, ZIP code and phone number."""
-    forms: tuple[Form, Form]
+    forms: tuple[NameVariant, NameVariant]
     """The two variants, in the order in which they were passed."""
 
     @property
@@ -308,7 +308,7 @@ class Verdict(NamedTuple):
         return [(name, values) for name, values in fields.items() if all(values)]
 
 
-def compare(form: Form, other: Form, counts: Counts) -> Verdict:
+def compare(form: NameVariant, other: NameVariant, counts: ValueFrequencies) -> ComparisonResult:
     """Return how well two name variants match. Their order does not matter."""
     # This runs for hundreds of candidates in each search, so missing values are handled here without a call.
     last, first, name_bits = _compare_names(form, other, counts)
@@ -326,7 +326,7 @@ def compare(form: Form, other: Form, counts: Counts) -> Verdict:
     prior = -log2(counts.patients) if counts.patients > _PRIOR_PATIENTS else _STRANGER_PRIOR_BITS
     stranger = prior + name_bits + home_bits + stranger_weight
     relative = _RELATIVE_PRIOR_BITS + relative_weight
-    return Verdict(stranger, relative, levels, home_bits, (form, other))
+    return ComparisonResult(stranger, relative, levels, home_bits, (form, other))
 
 
 @cache
@@ -336,7 +336,9 @@ def _sum_weights(levels: tuple[str, ...]) -> tuple[int, int]:
     return sum(stranger for stranger, _ in weights), sum(relative for _, relative in weights)
 
 
-def best_of(forms: Iterable[Form], others: Collection[Form], counts: Counts) -> Verdict:
+def compare_patients(
+    forms: Iterable[NameVariant], others: Collection[NameVariant], counts: ValueFrequencies
+) -> ComparisonResult:
     """Compare two patients, and return the result of their best pair of name variants.
 
     Under one patient key, a pair that contradicts each other outweighs all other pairs, unless that pair is "same".
@@ -350,7 +352,7 @@ def best_of(forms: Iterable[Form], others: Collection[Form], counts: Counts) -> 
     return max(contradicted or verdicts, key=lambda verdict: (verdict.rank, verdict.forms))
 
 
-def may_reach(verdict: Verdict, likeness: Literal["weak", "probable"]) -> bool:
+def may_reach(verdict: ComparisonResult, likeness: Literal["weak", "probable"]) -> bool:
     """Return whether a search index entry could reach this likeness once its records add a street and a middle name.
 
     Phone and identity numbers need no allowance, because blocking keys (hashes of such a number with the birth date) find the
@@ -394,7 +396,7 @@ def _prepare_name(words: tuple[str, ...]) -> _Name:
     return _Name(words, text, letters, full_names, features)
 
 
-def _compare_names(form: Form, other: Form, counts: Counts) -> tuple[str, str, float]:
+def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequencies) -> tuple[str, str, float]:
     """Return the level of the last names, the level of the first names, and the weight of their rarity.
 
     One record may have its first and last name swapped. The names are therefore also compared crosswise if they are exactly
@@ -523,14 +525,14 @@ def _compare_birth_dates(born_on: str, other: str) -> str:
     return "other"
 
 
-def is_other_middle_name(one: Sequence[str], other: Sequence[str]) -> bool:
+def middle_names_conflict(words: Sequence[str], other: Sequence[str]) -> bool:
     """Return whether the words of two middle names contradict each other.
 
     A missing name, a matching initial, or one of two middle names is not a contradiction.
     """
-    if "".join(one) == "".join(other):
+    if "".join(words) == "".join(other):
         return False
-    shorter, longer = sorted((one, other), key=len)
+    shorter, longer = sorted((words, other), key=len)
     for word in shorter:
         has_counterpart = any(word in (candidate, candidate[0]) or candidate == word[0] for candidate in longer)
         if not has_counterpart:
@@ -545,19 +547,19 @@ def _compare_middle_names(words: tuple[str, ...], other_words: tuple[str, ...]) 
         return "equal" if len(name) > 1 else "fitting"
     if len(name) == len(other) == 1:
         return "other"
-    if not is_other_middle_name(words, other_words):
+    if not middle_names_conflict(words, other_words):
         return "fitting"
     is_long_enough = max(len(name), len(other)) >= _ONE_TYPO_LETTERS_MIN
     return "slip" if is_long_enough and _differ_by_typo(name, other) else "other"
 
 
-def _compare_unequal_suffixes(form: Form, other: Form) -> str:
+def _compare_unequal_suffixes(form: NameVariant, other: NameVariant) -> str:
     if form.generation and other.generation:
         return "other"
     return "" if form.born_on == other.born_on else "one"
 
 
-def _compare_numbers(form: Form, other: Form) -> str:
+def _compare_numbers(form: NameVariant, other: NameVariant) -> str:
     for kind, issuer, text in form.numbers:
         for other_kind, other_issuer, other_text in other.numbers:
             # Many records lack the issuer. A child's record may have the number of a parent.
@@ -569,7 +571,7 @@ def _compare_numbers(form: Form, other: Form) -> str:
     return "slip" if any(starmap(_differ_by_typo, conflicts)) else "other"
 
 
-def _find_conflicting_numbers(form: Form, other: Form) -> list[tuple[str, str]]:
+def _find_conflicting_numbers(form: NameVariant, other: NameVariant) -> list[tuple[str, str]]:
     """Return the pairs of identity numbers that have the same type and issuer, and that each occur in only one variant."""
     conflicts = []
     for number in form.numbers:
@@ -583,7 +585,7 @@ def _find_conflicting_numbers(form: Form, other: Form) -> list[tuple[str, str]]:
     return conflicts
 
 
-def _score_home(form: Form, other: Form, counts: Counts) -> float:
+def _score_home(form: NameVariant, other: NameVariant, counts: ValueFrequencies) -> float:
     """Return the weight of the strongest agreement among street, ZIP code and phone number."""
     is_same_zip = form.zip and form.zip == other.zip
     is_same_street = form.street and form.street == other.street

@@ -1,11 +1,11 @@
-"""Turn what a record, the search index or a user says about a person into a name variant (``Form``) for the matching model."""
+"""Turn what a record, the search index or a user says about a person into a name variant for the matching model."""
 
 from __future__ import annotations
 
 from functools import lru_cache
 from typing import Final
 
-from handlers.patients.model import Form
+from handlers.patients.model import NameVariant
 from handlers.patients.names import all_words, name_words, surname
 from store.patients.identities import Identity
 
@@ -18,26 +18,30 @@ _KINDS_OF_STREET: Final = frozenset("st street ave av avenue rd road dr drive ln
 _BEFORE_BOX: Final = frozenset({"p", "o", "po", "post", "office"})
 
 
-def form_of_names(last_name: str, first_name: str, born_on: str, sex: str, zip_code: str, key: str = "") -> Form:
+def build_name_variant(
+    last_name: str, first_name: str, born_on: str, sex: str, zip_code: str, key: str = ""
+) -> NameVariant:
     """Return the name variant of a person of whom nothing else is known. ``key`` is the patient key."""
-    return Form((), (), 0, name_words(surname(last_name)), name_words(first_name), born_on, sex, zip_code, key=key)
+    return NameVariant(
+        (), (), 0, name_words(surname(last_name)), name_words(first_name), born_on, sex, zip_code, key=key
+    )
 
 
 @lru_cache(maxsize=2048)  # A search and its hints have the same candidates.
-def form_of_identity(identity: Identity) -> Form:
+def build_index_variant(identity: Identity) -> NameVariant:
     """Return the name variant of a search index entry. Only records have the middle name, numbers, street and phone."""
     born_on, _, last_name, first_name, sex, zip_code, key = identity
-    return form_of_names(last_name, first_name, born_on, sex, zip_code, key)
+    return build_name_variant(last_name, first_name, born_on, sex, zip_code, key)
 
 
-def phone_in(text: str) -> str:
+def normalize_phone(text: str) -> str:
     """Return the digits of a phone number, or an empty string for a placeholder such as 555-000-0000."""
     phone = "".join(filter(str.isdigit, text))[-_PHONE_DIGITS:]
     return phone if len(phone) == _PHONE_DIGITS and len(set(phone[_AREA_CODE_DIGITS:])) > 1 else ""
 
 
 @lru_cache(maxsize=1024)
-def street_in(address: str) -> str:
+def normalize_street(address: str) -> str:
     """Return the house number and the first word that is not a compass point, or a PO box. The rest varies too much.
 
     For example, "12 N. Elm Street" gives "12 ELM", and "P.O. Box 7" gives "BOX 7".

@@ -40,7 +40,7 @@ _ELIDED_BEFORE: Final = {"l": "aeiouyh", "n": "dgjktz", "m": "bp"}
 """L'Heureux, N'Diaye, M'Baye. Before another letter, these are initials. O and D stand before any letter."""
 
 
-def repaired(text: str) -> str:
+def repair_encoding(text: str) -> str:
     """Return a text as its sender meant it. Release 0.1.0 stored some files as Latin-1, which made Peña into PeÃ±a."""
     if text.isascii() or not _GARBLED.search(text) or max(text) > "\xff":
         return text
@@ -49,7 +49,7 @@ def repaired(text: str) -> str:
 
 def surname(text: str) -> str:
     """Return a last name that is repaired, and has no blank in place of an apostrophe: L HEUREUX is LHEUREUX."""
-    return text if text.isascii() and text.isalnum() else _ELIDED.sub(_joined, repaired(text))
+    return text if text.isascii() and text.isalnum() else _ELIDED.sub(_joined, repair_encoding(text))
 
 
 def _joined(found: re.Match[str]) -> str:
@@ -61,7 +61,7 @@ def name_words(text: str) -> tuple[str, ...]:
     """Return the words of a name without case, accents, suffixes and initials. A placeholder stays what it is."""
     if text.isascii() and text.isalnum():  # one plain word, as most names are
         return (text.lower(),)
-    return main_words(repaired(text))
+    return main_words(repair_encoding(text))
 
 
 @lru_cache(maxsize=16_384)  # the same names again and again
@@ -77,7 +77,7 @@ def main_words(text: str) -> tuple[str, ...]:
 
 def all_words(text: str) -> tuple[str, ...]:
     """Return the words of a name without case and accents. Initials and suffixes stay."""
-    return tuple(_words(repaired(text)))
+    return tuple(_words(repair_encoding(text)))
 
 
 def letters_of(text: str) -> str:
@@ -86,18 +86,18 @@ def letters_of(text: str) -> str:
 
 
 @lru_cache(maxsize=1024)
-def generation_of(name: str) -> int:
+def parse_generation(name: str) -> int:
     """Return what the suffix behind a name says: 1 for Sr., 2 for Jr., and so on; 0 without one."""
     return max((_GENERATIONS.get(word, 0) for word in _words(name)[1:]), default=0)
 
 
-def sounds_of(last_name: str, first_name: str) -> str:
+def encode_name_sounds(last_name: str, first_name: str) -> str:
     """Return how both names sound, in alphabetical order. Only the first word of each counts."""
-    return " ".join(sorted((sound_of(surname(last_name)), sound_of(first_name))))
+    return " ".join(sorted((encode_sound(surname(last_name)), encode_sound(first_name))))
 
 
 @lru_cache(maxsize=2048)
-def sound_of(name: str) -> str:
+def encode_sound(name: str) -> str:
     """Return how the first word of a name sounds. It may be empty, for example for Chinese characters."""
     return nysiis(name_words(name)[0])[:_SOUND_LETTERS]
 

@@ -1,7 +1,7 @@
 """Separate the patients who share a patient key: namesakes, and the animals of one owner (rule 82).
 
 A patient key is a hash of the names, birth date and sex. Namesakes are different people with the same key. Traits are the
-details that can separate them: middle name, suffix, identity numbers and an animal's name. A name variant (``Form``) holds
+details that can separate them: middle name, suffix, identity numbers and an animal's name. A name variant holds
 everything that the matching model compares.
 
 Traits are only in the text of a record as it was submitted, where fields have ASAP codes such as PAT09. That text is parsed on
@@ -21,10 +21,10 @@ from functools import cache, lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from handlers.patients.keys import PATIENT_COLUMNS, Person, is_animal, part_of, patient_key, short_zip
-from handlers.patients.model import Counts, Form, Verdict, compare
-from handlers.patients.name_variants import phone_in, street_in
-from handlers.patients.names import all_words, generation_of, name_words, repaired, surname
+from handlers.patients.keys import PATIENT_COLUMNS, Person, hash_id_suffix, is_animal, patient_key, short_zip
+from handlers.patients.model import ComparisonResult, NameVariant, ValueFrequencies, compare
+from handlers.patients.name_variants import normalize_phone, normalize_street
+from handlers.patients.names import all_words, name_words, parse_generation, repair_encoding, surname
 from handlers.patients.originals import Original, patient_text, read_original
 from messages.asap.fields import PLACEHOLDERS, species_of
 from messages.values.animal_names import is_animal_name
@@ -57,7 +57,7 @@ _EVIDENCE: Final = {
 }
 """The evidence for separating people, by field. Declined proposals have stored these words, so they cannot change."""
 
-_PairTest = Callable[[Form, Form], bool]
+_PairTest = Callable[[NameVariant, NameVariant], bool]
 
 
 class Number(NamedTuple):
@@ -80,14 +80,14 @@ class Traits(NamedTuple):
     generation: int = 0
     """The name's suffix: 1 for Sr., 2 for Jr., 3 for III, and 0 for none."""
 
-    def id_under(self, key: str, zip_code: str = "") -> str:
+    def build_patient_id(self, key: str, zip_code: str = "") -> str:
         """Return the ID of the patient with these traits: the key, followed by a short hash of the ZIP code and traits."""
         number_fields = [text for number in self.numbers for text in number]
         animal = "-" if self.animal is None else self.animal
-        return key + part_of(key, zip_code, " ".join(self.middle), str(self.generation), *number_fields, animal)
+        return key + hash_id_suffix(key, zip_code, " ".join(self.middle), str(self.generation), *number_fields, animal)
 
 
-class Entry(NamedTuple):
+class ParsedRecord(NamedTuple):
     """A stored record, with what it says about its patient."""
 
     row: Row
@@ -107,18 +107,18 @@ class Entry(NamedTuple):
     def ids(self) -> tuple[str, ...]:
         """Return every ID that this record's patient may have been given: by ZIP code, by traits, by both, and by home."""
         key = self.key
-        by_zip = key + part_of(key, self.zip)
-        return by_zip, self.traits.id_under(key), self.traits.id_under(key, self.zip), self.id_by_home
+        by_zip = key + hash_id_suffix(key, self.zip)
+        return by_zip, self.traits.build_patient_id(key), self.traits.build_patient_id(key, self.zip), self.id_by_home
 
     @property
     def id_by_home(self) -> str:
         """Return an ID that includes the street and phone, for a patient who has a namesake with the same traits."""
-        street = street_in(self.original(_ADDRESS))
-        phone = phone_in(self.original(_PHONE))
-        return self.key + part_of(self.key, self.zip, self.traits.id_under(self.key), street, phone)
+        street = normalize_street(self.original(_ADDRESS))
+        phone = normalize_phone(self.original(_PHONE))
+        return self.key + hash_id_suffix(self.key, self.zip, self.traits.build_patient_id(self.key), street, phone)
 
     @property
-    def form(self) -> Form:
+    def form(self) -> NameVariant:
         """Return this record's name variant."""
         born_on = self.row["patient_born_on"]
         adult_on = f"{int(born_on[:4]) + _ADULT_YEARS}{born_on[4:]}"  # Dates are YYYY-MM-DD.
@@ -127,9 +127,11 @@ class Entry(NamedTuple):
 
 
 @lru_cache(maxsize=64)  # One request compares its patient several times.
-def _build_variant(patient: tuple[str, ...], key: str, traits: Traits, original: Original, *, is_child: bool) -> Form:
+def _build_variant(
+    patient: tuple[str, ...], key: str, traits: Traits, original: Original, *, is_child: bool
+) -> NameVariant:
     last_name, first_name, born_on, sex, zip_code, _species = patient
-    return Form(
+    return NameVariant(
         middle=traits.middle,
         numbers=traits.numbers,
         generation=traits.generation,
@@ -138,8 +140,8 @@ def _build_variant(patient: tuple[str, ...], key: str, traits: Traits, original:
         born_on=born_on,
         sex=sex,
         zip=short_zip(zip_code),
-        street=street_in(original(_ADDRESS)),
-        phone=phone_in(original(_PHONE)),
+        street=normalize_street(original(_ADDRESS)),
+        phone=normalize_phone(original(_PHONE)),
         is_child=is_child,
         key=key,
     )
@@ -149,15 +151,15 @@ def _build_variant(patient: tuple[str, ...], key: str, traits: Traits, original:
 class Group:
     """The records of one patient, oldest first. If ``is_unclear`` is set, they fit several namesakes."""
 
-    entries: Sequence[Entry]
+    entries: Sequence[ParsedRecord]
     is_unclear: bool = False
 
 
-def entry_in(row: Row) -> Entry:
+def parse_record(row: Row) -> ParsedRecord:
     """Parse what a record says about its patient. The row has a fill's columns, and its submitted text in "original"."""
     original = read_original(row["original"])
     person = Person(*row[PATIENT_COLUMNS])
-    animal_name = animal_in(person.species, original)
+    animal_name = read_animal_name(person.species, original)
     if animal_name is not None:
         traits = Traits(animal=" ".join(middle_words(animal_name)))
     else:
@@ -166,29 +168,29 @@ def entry_in(row: Row) -> Entry:
         if second_value := original("PAT06"):
             second_numbers = _parse_number(row["dispenser"], original("PAT04"), original("PAT05"), second_value)
             numbers = tuple(sorted({*numbers, *second_numbers}))
-        generation = generation_of(f"{person.last_name} {original(_NAME_SUFFIX)}")
+        generation = parse_generation(f"{person.last_name} {original(_NAME_SUFFIX)}")
         traits = Traits(middle_words(original(_MIDDLE_NAME)), numbers, None, generation)
-    return Entry(row, patient_key(person), short_zip(person.zip), traits, original)
+    return ParsedRecord(row, patient_key(person), short_zip(person.zip), traits, original)
 
 
-def entries_in(rows: Iterable[Row]) -> list[Entry]:
+def parse_records(rows: Iterable[Row]) -> list[ParsedRecord]:
     """Return each record once, oldest first. If two rows have the same fill key, the later row wins."""
-    parsed_by_patient: dict[tuple[object, ...], Entry] = {}
+    parsed_by_patient: dict[tuple[object, ...], ParsedRecord] = {}
     entries = {}
     for row in rows:
         patient_fields = _extract_patient_fields(row)
         parsed = parsed_by_patient.get(patient_fields)
         if parsed is None:
-            parsed = parsed_by_patient[patient_fields] = entry_in(row)
+            parsed = parsed_by_patient[patient_fields] = parse_record(row)
         _, key, zip_code, traits, original = parsed
-        entries[row["filled_on"], row[_KEY_COLUMNS]] = Entry(row, key, zip_code, traits, original)
+        entries[row["filled_on"], row[_KEY_COLUMNS]] = ParsedRecord(row, key, zip_code, traits, original)
     return [entries[date_and_key] for date_and_key in sorted(entries)]
 
 
-def differing_in(rows: Iterable[Row]) -> list[Entry]:
+def parse_distinct_records(rows: Iterable[Row]) -> list[ParsedRecord]:
     """Parse one row for each distinct description of a patient, and skip the others."""
     distinct_rows = {_extract_patient_fields(row): row for row in rows}
-    return [entry_in(row) for row in distinct_rows.values()]
+    return [parse_record(row) for row in distinct_rows.values()]
 
 
 def _extract_patient_fields(row: Row) -> tuple[object, ...]:
@@ -196,36 +198,36 @@ def _extract_patient_fields(row: Row) -> tuple[object, ...]:
     return row["dispenser"], row[PATIENT_COLUMNS], patient_text(row["original"])
 
 
-def differing(entries: Iterable[Entry]) -> Iterable[Entry]:
+def select_distinct_records(entries: Iterable[ParsedRecord]) -> Iterable[ParsedRecord]:
     """Return one record for each distinct description of a patient."""
     return {entry.original: entry for entry in entries}.values()
 
 
-def forms_in(entries: Iterable[Entry]) -> set[Form]:
+def collect_name_variants(entries: Iterable[ParsedRecord]) -> set[NameVariant]:
     """Return the distinct name variants of these records."""
-    return {entry.form for entry in differing(entries)}
+    return {entry.form for entry in select_distinct_records(entries)}
 
 
-def animal_in(species: str, original: Original) -> str | None:
+def read_animal_name(species: str, original: Original) -> str | None:
     """Return the name of the animal in a record, which may be empty, or None if the patient is a person."""
-    return animal_named(species, original(_ANIMAL_NAME), own_names_in(original))
+    return animal_named(species, original(_ANIMAL_NAME), read_person_names(original))
 
 
 def animal_named(species: str, name: str, own_names: Iterable[str] = ()) -> str | None:
     """Return the animal's name from the text of PAT23, or None for a person. ``own_names`` are the record's other names."""
-    return repaired(name) if is_animal(species_of(species, name, own_names)) else None
+    return repair_encoding(name) if is_animal(species_of(species, name, own_names)) else None
 
 
-def stray_animal_in(row: Row, original: Original) -> str:
+def read_stray_animal_name(row: Row, original: Original) -> str:
     """Return the animal's name in a person's record, if any. Much pharmacy software sends species 01 (human) by default."""
     name = original(_ANIMAL_NAME)
-    if not name or not is_animal_name(name, own_names_in(original)):
+    if not name or not is_animal_name(name, read_person_names(original)):
         return ""
-    is_person = animal_in(row["species"], original) is None
-    return repaired(name) if is_person else ""
+    is_person = read_animal_name(row["species"], original) is None
+    return repair_encoding(name) if is_person else ""
 
 
-def own_names_in(original: Original) -> Iterator[str]:
+def read_person_names(original: Original) -> Iterator[str]:
     """Return the person's last, first and middle name, prefix and suffix. Each is read only when it is needed."""
     return map(original, ("PAT07", "PAT08", "PAT09", "PAT10", "PAT11"))
 
@@ -248,7 +250,7 @@ def _parse_number(dispenser: str, issuer: str, kind: str, text: str) -> tuple[Nu
     return (Number(kind, issuer, text),)
 
 
-def evidence_of_namesakes(entries: Collection[Entry]) -> set[str]:
+def evidence_of_namesakes(entries: Collection[ParsedRecord]) -> set[str]:
     """Return the evidence that these records belong to several people, such as "different suffixes: 2 persons".
 
     The text contains no personal data, and it changes when another person appears.
@@ -256,7 +258,7 @@ def evidence_of_namesakes(entries: Collection[Entry]) -> set[str]:
     variants = {_build_traits_variant(entry.traits) for entry in entries if entry.traits.animal is None}
     differing_fields: set[str] = set()
     for variant, other in combinations(variants, 2):
-        differing_fields.update(compare(variant, other, Counts()).differs)
+        differing_fields.update(compare(variant, other, ValueFrequencies()).differs)
     reasons = [reason for field_name, reason in _EVIDENCE.items() if field_name in differing_fields]
     if not reasons:
         return set()
@@ -264,36 +266,36 @@ def evidence_of_namesakes(entries: Collection[Entry]) -> set[str]:
     return {f"{reason}: {len(people)} persons" for reason in reasons}
 
 
-def namesakes(entries: Sequence[Entry]) -> list[Group]:
+def group_by_traits(entries: Sequence[ParsedRecord]) -> list[Group]:
     """Group records by person after an administrator has separated a key. Even a typo in a trait then separates them."""
     variants = [_build_traits_variant(entry.traits) for entry in entries]
     people, unclear = _cluster_variants(set(variants), _have_different_traits)
     return _group_entries(entries, variants, people, unclear)
 
 
-def persons_in(entries: Sequence[Entry], counts: Counts, *, by_home: bool) -> list[Group]:
+def group_by_person(entries: Sequence[ParsedRecord], counts: ValueFrequencies, *, by_home: bool) -> list[Group]:
     """Group records by person according to the model. Records that fit several people stay separate from all of them.
 
     With ``by_home``, a common name at another address is another person, unless an identity number or phone links the two.
     """
 
     @cache
-    def compare_cached(variant: Form, other: Form) -> Verdict:
+    def compare_cached(variant: NameVariant, other: NameVariant) -> ComparisonResult:
         return compare(variant, other, counts)
 
-    def are_different_people(variant: Form, other: Form) -> bool:
+    def are_different_people(variant: NameVariant, other: NameVariant) -> bool:
         if (variant.middle, variant.numbers, variant.generation) == (other.middle, other.numbers, other.generation):
             return False
         verdict = compare_cached(variant, other)
         return verdict.is_contradicted and verdict.likeness != "same"
 
-    def are_linked(variant: Form, other: Form) -> bool:
+    def are_linked(variant: NameVariant, other: NameVariant) -> bool:
         verdict = compare_cached(variant, other)
         if verdict.likeness == "same" or verdict.has_second_fact:
             return True
         return {"street", "ZIP code"}.isdisjoint(verdict.differs)
 
-    variant_by_original = {entry.original: entry.form for entry in differing(entries)}
+    variant_by_original = {entry.original: entry.form for entry in select_distinct_records(entries)}
     people, unclear = _cluster_variants(set(variant_by_original.values()), are_different_people)
     if by_home:
         people = [component for person in people for component in _find_connected_components(person, are_linked)]
@@ -301,37 +303,42 @@ def persons_in(entries: Sequence[Entry], counts: Counts, *, by_home: bool) -> li
     return _group_entries(entries, variants, people, unclear)
 
 
-def _build_traits_variant(traits: Traits) -> Form:
-    return Form(traits.middle, traits.numbers, traits.generation)
+def _build_traits_variant(traits: Traits) -> NameVariant:
+    return NameVariant(traits.middle, traits.numbers, traits.generation)
 
 
-def _have_different_traits(variant: Form, other: Form) -> bool:
-    differing_fields = compare(variant, other, Counts()).differs
+def _have_different_traits(variant: NameVariant, other: NameVariant) -> bool:
+    differing_fields = compare(variant, other, ValueFrequencies()).differs
     return not _EVIDENCE.keys().isdisjoint(differing_fields)
 
 
 def _group_entries(
-    entries: Sequence[Entry], variants: Sequence[Form], people: Iterable[Collection[Form]], unclear: Collection[Form]
+    entries: Sequence[ParsedRecord],
+    variants: Sequence[NameVariant],
+    people: Iterable[Collection[NameVariant]],
+    unclear: Collection[NameVariant],
 ) -> list[Group]:
     """Return a group for each person, and then the unclear records by traits and ZIP code. Each entry has one variant."""
     pairs = [*zip(entries, variants, strict=True)]
     groups = [Group([entry for entry, variant in pairs if variant in person]) for person in people]
-    unclear_entries: dict[tuple[Traits, str], list[Entry]] = defaultdict(list)
+    unclear_entries: dict[tuple[Traits, str], list[ParsedRecord]] = defaultdict(list)
     for entry, variant in pairs:
         if variant in unclear:
             unclear_entries[entry.traits, entry.zip].append(entry)
     return groups + [Group(members, is_unclear=True) for members in unclear_entries.values()]
 
 
-def _cluster_variants(variants: Iterable[Form], are_different: _PairTest) -> tuple[list[list[Form]], set[Form]]:
+def _cluster_variants(
+    variants: Iterable[NameVariant], are_different: _PairTest
+) -> tuple[list[list[NameVariant]], set[NameVariant]]:
     """Return the name variants of each person, and the variants that fit several people.
 
     The first pass starts a new person for each variant that conflicts with everyone so far, taking the most complete variants
     first. The second pass assigns the remaining variants, so that each is compared with all of these people.
     """
-    people: list[list[Form]] = []
+    people: list[list[NameVariant]] = []
 
-    def find_compatible_people(variant: Form) -> list[list[Form]]:
+    def find_compatible_people(variant: NameVariant) -> list[list[NameVariant]]:
         return [person for person in people if not any(are_different(variant, other) for other in person)]
 
     remaining = []
@@ -356,17 +363,17 @@ def _cluster_variants(variants: Iterable[Form], are_different: _PairTest) -> tup
     return people, unclear
 
 
-def _rank_by_completeness(variant: Form) -> tuple[int, int, int, Form]:
+def _rank_by_completeness(variant: NameVariant) -> tuple[int, int, int, NameVariant]:
     return -len(variant.numbers), -len("".join(variant.middle)), -variant.generation, variant
 
 
-def _shares_identity_number(variant: Form, others: Iterable[Form]) -> bool:
+def _shares_identity_number(variant: NameVariant, others: Iterable[NameVariant]) -> bool:
     return any(number in variant.numbers for other in others for number in other.numbers)
 
 
-def _find_connected_components(variants: Iterable[Form], are_linked: _PairTest) -> list[list[Form]]:
+def _find_connected_components(variants: Iterable[NameVariant], are_linked: _PairTest) -> list[list[NameVariant]]:
     """Split the variants into groups, so that no variant is linked to a variant in another group."""
-    components: list[list[Form]] = []
+    components: list[list[NameVariant]] = []
     for variant in variants:
         merged = [variant]
         unlinked = []
@@ -379,9 +386,9 @@ def _find_connected_components(variants: Iterable[Form], are_linked: _PairTest) 
     return components
 
 
-def by_animal(entries: Iterable[Entry]) -> Mapping[str | None, Sequence[Entry]]:
+def group_by_animal(entries: Iterable[ParsedRecord]) -> Mapping[str | None, Sequence[ParsedRecord]]:
     """Group records by the animal's name. The records of people are under None."""
-    entries_by_name: dict[str | None, list[Entry]] = defaultdict(list)
+    entries_by_name: dict[str | None, list[ParsedRecord]] = defaultdict(list)
     for entry in entries:
         entries_by_name[entry.traits.animal].append(entry)
     return entries_by_name

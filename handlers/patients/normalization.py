@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from handlers.patients.keys import PATIENT_COLUMNS, Person, is_animal, patient_key, short_zip
-from handlers.patients.names import repaired
+from handlers.patients.names import repair_encoding
 from store.contract import Row
 from store.patients.identities import Identity
 
 
-def identity_in(row: Row, key: str = "") -> Identity:
+def read_identity(row: Row, key: str = "") -> Identity:
     """Return the index entry for the patient of a stored fill. Passing the patient key, if known, saves computing it."""
-    return identity_of(Person(*row[PATIENT_COLUMNS]), key)
+    return build_identity(Person(*row[PATIENT_COLUMNS]), key)
 
 
-def identity_of(person: Person, key: str = "") -> Identity:
+def build_identity(person: Person, key: str = "") -> Identity:
     """Return the index entry for a patient. Names are in capital letters, with encoding errors repaired."""
-    last_name = " ".join(repaired(person.last_name).upper().split())
-    first_name = " ".join(repaired(person.first_name).upper().split())
+    last_name = " ".join(repair_encoding(person.last_name).upper().split())
+    first_name = " ".join(repair_encoding(person.first_name).upper().split())
     animal_flag = int(is_animal(person.species))
     zip_code = short_zip(person.zip)
     key = key or patient_key(person)

@@ -8,7 +8,8 @@ same patient if they have the same key, with these exceptions:
    namesakes, and the ID of each is the key followed by a hash of their traits (middle name, suffix and identity numbers).
 3. Each animal is a separate patient.
 
-An ``Entry`` is a stored record with its parsed patient details. The projection is the background job that indexes new records.
+A ``ParsedRecord`` is a stored record with its parsed patient details.
+The projection is the background job that indexes new records.
 """
 
 from __future__ import annotations
@@ -19,21 +20,21 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from handlers.patients.keys import KEY_DIGITS
-from handlers.patients.lookup import PatientLookup, concerned_by
-from handlers.patients.model import Counts, Form
-from handlers.patients.name_variants import street_in
+from handlers.patients.lookup import PatientLookup, load_patient_lookup
+from handlers.patients.model import NameVariant, ValueFrequencies
+from handlers.patients.name_variants import normalize_street
 from handlers.patients.namesakes import (
-    Entry,
     Group,
+    ParsedRecord,
     Traits,
-    by_animal,
-    differing,
-    entries_in,
+    collect_name_variants,
     evidence_of_namesakes,
-    forms_in,
-    persons_in,
+    group_by_animal,
+    group_by_person,
+    parse_records,
+    select_distinct_records,
 )
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.patients.value_frequencies import read_counts
 from store.contract import Row, Transaction
 from store.history import fills
@@ -45,13 +46,13 @@ _ADDRESS_FIELD: Final = "PAT12"
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class LoadedPatient:
     """A patient with all of their records."""
 
     patient_id: str
     decided_id: str
     """The ID according to administrators' decisions alone. Namesakes whom only the model separates share it."""
-    entries: Sequence[Entry]
+    entries: Sequence[ParsedRecord]
     """The records, oldest first."""
     is_unclear: bool = False
     """Whether the records fit more than one namesake."""
@@ -64,18 +65,18 @@ class Known:
         return self.entries[0].traits.animal is not None
 
     @property
-    def forms(self) -> set[Form]:
+    def forms(self) -> set[NameVariant]:
         """Return the patient's name variants: the distinct ways in which the records describe them."""
-        return forms_in(self.entries)
+        return collect_name_variants(self.entries)
 
 
-async def known_under(tx: Transaction, keys: Collection[str], unread: Sequence[Row] = ()) -> list[Known]:
+async def load_patients(tx: Transaction, keys: Collection[str], unread: Sequence[Row] = ()) -> list[LoadedPatient]:
     """Return the patients who have records under these keys. ``unread`` holds records that await projection."""
     loaded = await _load_patients(tx, keys, unread)
     return loaded.patients
 
 
-async def known_with(unread: Unread, keys: Collection[str]) -> list[Known]:
+async def load_patients_with_unprojected(unread: UnprojectedRecords, keys: Collection[str]) -> list[LoadedPatient]:
     """Return the patients under these keys, including their records that await projection.
 
     Those records can only be found by birth date. Loading may reveal merged keys with other birth dates, so it is repeated
@@ -93,7 +94,7 @@ async def known_with(unread: Unread, keys: Collection[str]) -> list[Known]:
 class _LoadedPatients(NamedTuple):
     """Some patients, all their keys, and the birth date of each key that has records."""
 
-    patients: list[Known]
+    patients: list[LoadedPatient]
     keys: Set[str]
     birth_date_by_key: Mapping[str, str]
 
@@ -102,14 +103,14 @@ async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Se
     """Load the records under these keys and under the keys merged with them, and group the records by patient."""
     merged_or_separated = await patients.merged_or_told_apart(tx, keys) if keys else set()
     if merged_or_separated:
-        lookup = await concerned_by(tx, merged_or_separated, unprojected)
+        lookup = await load_patient_lookup(tx, merged_or_separated, unprojected)
     else:
         lookup = PatientLookup.each_alone(())
     decided_keys = lookup.keys
     all_keys = {*keys, *decided_keys}
-    entries = entries_in((*await fills.all_of_keys(tx, all_keys), *unprojected)) if all_keys else ()
+    entries = parse_records((*await fills.all_of_keys(tx, all_keys), *unprojected)) if all_keys else ()
 
-    entries_by_id: dict[str, list[Entry]] = defaultdict(list)
+    entries_by_id: dict[str, list[ParsedRecord]] = defaultdict(list)
     for entry in entries:
         if entry.key not in all_keys:
             continue
@@ -117,7 +118,7 @@ async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Se
         if decided_id:
             entries_by_id[decided_id].append(entry)
 
-    counts = Counts()
+    counts = ValueFrequencies()
     loaded = []
     for decided_id, own_entries in entries_by_id.items():
         loaded += await _separate_patients(tx, decided_id, own_entries, lookup, counts)
@@ -126,55 +127,56 @@ async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Se
 
 
 async def _separate_patients(
-    tx: Transaction, decided_id: str, entries: Sequence[Entry], lookup: PatientLookup, counts: Counts
-) -> list[Known]:
+    tx: Transaction, decided_id: str, entries: Sequence[ParsedRecord], lookup: PatientLookup, counts: ValueFrequencies
+) -> list[LoadedPatient]:
     """Split the records under one ID into animals and namesakes. Most IDs have a single patient."""
-    single_patient = Known(decided_id, decided_id, entries, is_unclear=decided_id in lookup.unclear)
+    single_patient = LoadedPatient(decided_id, decided_id, entries, is_unclear=decided_id in lookup.unclear)
     descriptions = {
-        (entry.traits, entry.zip, street_in(entry.original(_ADDRESS_FIELD))) for entry in differing(entries)
+        (entry.traits, entry.zip, normalize_street(entry.original(_ADDRESS_FIELD)))
+        for entry in select_distinct_records(entries)
     }
     if len(descriptions) == 1 and not entries[0].traits.animal:
         return [single_patient]
-    entries_by_animal = by_animal(entries)  # People are under None, and an animal without a name is under "".
+    entries_by_animal = group_by_animal(entries)  # People are under None, and an animal without a name is under "".
     if [*entries_by_animal] == [""]:
         return [single_patient]
 
     key = decided_id[:KEY_DIGITS]
     animals = [
-        Known(animal_entries[0].traits.id_under(key), decided_id, animal_entries)
+        LoadedPatient(animal_entries[0].traits.build_patient_id(key), decided_id, animal_entries)
         for name, animal_entries in entries_by_animal.items()
         if name is not None
     ]
     human_entries = entries_by_animal.get(None, ())
-    await read_counts(tx, forms_in(human_entries), counts)
+    await read_counts(tx, collect_name_variants(human_entries), counts)
     by_home = decided_id not in lookup.patients  # Addresses separate people only until an administrator has decided.
     evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
 
     people = []
     if evidence and not await _is_declared_one_person(tx, decided_id, evidence):
-        groups = persons_in(human_entries, counts, by_home=by_home)
+        groups = group_by_person(human_entries, counts, by_home=by_home)
         for group, patient_id in zip(groups, _assign_namesake_ids(groups, key), strict=True):
-            people.append(Known(patient_id, decided_id, group.entries, group.is_unclear, evidence))
+            people.append(LoadedPatient(patient_id, decided_id, group.entries, group.is_unclear, evidence))
     elif not animals:
         people.append(single_patient)
     elif human_entries:  # Animals share a person's key only until an upgraded database has moved their records.
-        people.append(Known(Traits().id_under(key), decided_id, human_entries))
+        people.append(LoadedPatient(Traits().build_patient_id(key), decided_id, human_entries))
     return animals + people
 
 
 def _collect_namesake_evidence(
-    entries: Iterable[Entry], lookup: PatientLookup, counts: Counts, *, by_home: bool
+    entries: Iterable[ParsedRecord], lookup: PatientLookup, counts: ValueFrequencies, *, by_home: bool
 ) -> set[str]:
     """Return the reasons why these records belong to several people, or an empty set if they belong to one.
 
     Differences between merged IDs are not evidence, because the administrator who merged them has seen how they differ.
     """
-    entries_by_unmerged_id: dict[str, list[Entry]] = defaultdict(list)
+    entries_by_unmerged_id: dict[str, list[ParsedRecord]] = defaultdict(list)
     for entry in entries:
         entries_by_unmerged_id[lookup.id_of_entry(entry)].append(entry)
     evidence: set[str] = set()
     for own_entries in entries_by_unmerged_id.values():
-        person_count = len(persons_in(own_entries, counts, by_home=by_home))
+        person_count = len(group_by_person(own_entries, counts, by_home=by_home))
         if person_count > 1:
             evidence |= evidence_of_namesakes(own_entries) or {f"{_ADDRESS_EVIDENCE}: {person_count} persons"}
     return evidence
@@ -184,7 +186,7 @@ def _assign_namesake_ids(groups: Sequence[Group], key: str) -> list[str]:
     """Return each namesake's ID. It comes from the oldest record's traits, and from its address if those are not unique."""
     oldest_entries = [group.entries[0] for group in groups]
     ids_by_traits = [
-        entry.traits.id_under(key, entry.zip if group.is_unclear else "")
+        entry.traits.build_patient_id(key, entry.zip if group.is_unclear else "")
         for entry, group in zip(oldest_entries, groups, strict=True)
     ]
     uses = Counter(ids_by_traits)
@@ -211,7 +213,7 @@ async def _is_declared_one_person(tx: Transaction, patient_id: str, evidence: Se
 
 
 @dataclass(frozen=True, slots=True)
-class Owned:
+class PatientRecordSet:
     """The records that belong to some patients."""
 
     keys: Set[str]
@@ -226,9 +228,9 @@ class Owned:
         return record.patient_key in self.keys if self.records is None else record.key in self.records
 
 
-async def owned_by(
-    tx: Transaction, people: Collection[str], born_on: Collection[str] = (), *, unread: Unread | None = None
-) -> Owned:
+async def load_record_set(
+    tx: Transaction, people: Collection[str], born_on: Collection[str] = (), *, unread: UnprojectedRecords | None = None
+) -> PatientRecordSet:
     """Return the records of the patient IDs in ``people``.
 
     To include records that await projection, pass one of the patients' birth dates, or the request's ``unread`` cache.
@@ -236,23 +238,23 @@ async def owned_by(
     keys = {patient_id[:KEY_DIGITS] for patient_id in people}
     are_plain_keys = keys.issuperset(people)
     if are_plain_keys and not await patients.merged_or_told_apart(tx, keys):  # This is the usual case.
-        return Owned(keys, keys)
+        return PatientRecordSet(keys, keys)
     if born_on:
-        unread = unread or Unread(tx)
+        unread = unread or UnprojectedRecords(tx)
         await unread.read(born_on)
-    loaded = await known_with(unread, keys) if unread else await known_under(tx, keys)
-    entries = entries_of(people, loaded)
-    possible_ids = {patient_id for entry in differing(entries) for patient_id in entry.ids}
-    return Owned(
+    loaded = await load_patients_with_unprojected(unread, keys) if unread else await load_patients(tx, keys)
+    entries = select_patient_records(people, loaded)
+    possible_ids = {patient_id for entry in select_distinct_records(entries) for patient_id in entry.ids}
+    return PatientRecordSet(
         keys={entry.key for entry in entries},
         ids={*people, *possible_ids},
         records={entry.record for entry in entries},
     )
 
 
-def entries_of(people: Iterable[str], known: Sequence[Known]) -> list[Entry]:
+def select_patient_records(people: Iterable[str], known: Sequence[LoadedPatient]) -> list[ParsedRecord]:
     """Return the records of the patient IDs in ``people``. An ID from before a decision still refers to the records it had."""
-    entries: list[Entry] = []
+    entries: list[ParsedRecord] = []
     for patient_id in people:
         current = [patient for patient in known if patient_id in (patient.patient_id, patient.decided_id)]
         own_entries = [entry for patient in current for entry in patient.entries]

@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Final
 from zlib import crc32
 
-from handlers.patients.names import sound_of, surname
+from handlers.patients.names import encode_sound, surname
 from store.dispensing.dispensations import Content
 from store.dispensing.unprojected_patients import Packed, Written, pack
 
@@ -40,4 +40,4 @@ def _hash_last_name_sound(name: str) -> int:
 
 @lru_cache(maxsize=16_384)
 def _hash_sound(name: str) -> int:
-    return crc32(sound_of(name).encode(errors="replace")) >> 2  # The sum of two hashes then fits in 31 bits.
+    return crc32(encode_sound(name).encode(errors="replace")) >> 2  # The sum of two hashes then fits in 31 bits.

@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from handlers.patients.keys import PATIENT_COLUMNS, Person, former_key, is_animal, part_of, patient_key
-from handlers.patients.names import repaired, sounds_of, surname
-from handlers.patients.namesakes import animal_in
-from handlers.patients.normalization import identity_of
+from handlers.patients.keys import PATIENT_COLUMNS, Person, former_key, hash_id_suffix, is_animal, patient_key
+from handlers.patients.names import encode_name_sounds, repair_encoding, surname
+from handlers.patients.namesakes import read_animal_name
+from handlers.patients.normalization import build_identity
 from handlers.patients.originals import read_original
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
@@ -65,7 +65,7 @@ async def _moves_in(tx: Transaction, span: Span) -> Moves:
             species = _HUMAN if is_animal(stored.species) else ANIMAL
             records.append((row, stored._replace(species=species)))
         elif has_former_names:
-            repaired_names = (surname(stored.last_name), repaired(stored.first_name))
+            repaired_names = (surname(stored.last_name), repair_encoding(stored.first_name))
             if repaired_names != (stored.last_name, stored.first_name):
                 records.append((row, stored))
     return Moves(span.upto, records, span.end)
@@ -74,7 +74,7 @@ async def _moves_in(tx: Transaction, span: Span) -> Moves:
 def _is_for_animal(row: Row) -> bool:
     """Return whether the record as it was submitted describes an animal."""
     original = read_original(row["original"])
-    return animal_in(original(_SPECIES_FIELD), original) is not None
+    return read_animal_name(original(_SPECIES_FIELD), original) is not None
 
 
 async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: datetime) -> None:
@@ -90,8 +90,8 @@ async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: date
             await treatments.mark(tx, {old_key, new_key})
             decision = Decision(by=_DECIDED_BY, reason=_REASON, now=now, seq=row["seq"])
             await _merge_keys(tx, old_key, new_key, person, decision)
-        identity = identity_of(person, new_key)  # This is the patient's entry in the search index.
-        await identities.add(tx, [(*identity, sounds_of(identity.last_name, identity.first_name))])
+        identity = build_identity(person, new_key)  # This is the patient's entry in the search index.
+        await identities.add(tx, [(*identity, encode_name_sounds(identity.last_name, identity.first_name))])
     await spans.move_to(tx, "patient_keys", moves.end or Position(moves.upto + 1))
     if is_last:
         await rekeying.pass_to(tx, moves.upto, is_last=True)
@@ -121,8 +121,8 @@ async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Perso
         for key in (old_key, new_key):
             if not await patients.merged_keys(tx, key):
                 await patients.tell_apart(tx, key, decision)
-    _, old_id = await patients.resolve(tx, old_key, part_of(old_key, person.zip))
-    _, new_id = await patients.resolve(tx, new_key, part_of(new_key, person.zip))
+    _, old_id = await patients.resolve(tx, old_key, hash_id_suffix(old_key, person.zip))
+    _, new_id = await patients.resolve(tx, new_key, hash_id_suffix(new_key, person.zip))
     if old_id == new_id:
         return
     # Users may have written down an ID, so keep the one that was in use.

@@ -1,7 +1,7 @@
 """Find the patients whom a user's search may mean (rules 82–87). A search never creates or merges patients.
 
 A patient key is a hash of the names, birth date and sex. The search index has an ``Identity`` for each spelling and ZIP code
-under a key. A name variant (``Form``) holds the details that the matching model compares, and the model's scores are in bits.
+under a key. A name variant holds the details that the matching model compares, and the model's scores are in bits.
 
 A search for a person has four steps:
 
@@ -27,18 +27,18 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
-from handlers.patients.candidates import Candidates, best_first, identities_in
+from handlers.patients.candidates import Candidates, best_first, collect_identities
 from handlers.patients.hints import Hints
-from handlers.patients.keys import KEY_DIGITS, part_of, short_zip
-from handlers.patients.matches import Match, match_of
-from handlers.patients.matching import POINTS_MIN, Names, Wanted, animal_points, is_exact
-from handlers.patients.model import LISTED_BITS, Form, Verdict, compare, is_other_middle_name
-from handlers.patients.name_variants import form_of_identity, form_of_names
-from handlers.patients.names import generation_of
-from handlers.patients.namesakes import Entry, differing, middle_words
-from handlers.patients.normalization import identity_in
-from handlers.patients.persons import Known, entries_of
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.keys import KEY_DIGITS, hash_id_suffix, short_zip
+from handlers.patients.matches import Match, build_match
+from handlers.patients.matching import POINTS_MIN, Names, PatientQuery, is_exact_match, score_animal
+from handlers.patients.model import LISTED_BITS, ComparisonResult, NameVariant, compare, middle_names_conflict
+from handlers.patients.name_variants import build_index_variant, build_name_variant
+from handlers.patients.names import parse_generation
+from handlers.patients.namesakes import ParsedRecord, middle_words, select_distinct_records
+from handlers.patients.normalization import read_identity
+from handlers.patients.persons import LoadedPatient, select_patient_records
+from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.patients.value_frequencies import read_counts
 from messages.history import Animal, Criteria
 from store.contract import Row, Transaction
@@ -58,13 +58,13 @@ class Search:
     """One search. It loads the candidates for a birth date and the records under a key only once."""
 
     tx: Transaction
-    known: dict[str, Known] = field(default_factory=dict)
+    known: dict[str, LoadedPatient] = field(default_factory=dict)
     """The patients whose records have been loaded, by patient ID. Loading candidates adds to this dictionary."""
     _candidates: Candidates = field(init=False)
 
     def __post_init__(self) -> None:
         """Start with no candidates loaded."""
-        self._candidates = Candidates(self.tx, self.known, Unread(self.tx))
+        self._candidates = Candidates(self.tx, self.known, UnprojectedRecords(self.tx))
 
     @property
     def complete_to(self) -> datetime | None:
@@ -76,7 +76,7 @@ class Search:
         """Return whether the search has covered all records. If not, the patient may be missing from the results."""
         return self.complete_to is None
 
-    async def under_names(self, names: Sequence[Criteria], animal: Animal | None) -> list[Match]:
+    async def find_by_names(self, names: Sequence[Criteria], animal: Animal | None) -> list[Match]:
         """Return the people or animals that match any of these names, each once with its best match."""
         matches: list[Match] = []
         for criteria in names:
@@ -105,22 +105,22 @@ class Search:
         return _sort_matches(matches)
 
     async def _score_index_entries(
-        self, criteria: Criteria, query: Wanted, query_variant: Form
+        self, criteria: Criteria, query: PatientQuery, query_variant: NameVariant
     ) -> list[_ScoredIdentity]:
         """Look up the candidates in the search index, and score each against the query."""
         counts = self._candidates.counts
         identities = await self._candidates.around(criteria.last_name, criteria.first_name, query.born_on, query.zip)
-        if not all(is_exact(query, identity) for identity in identities):
+        if not all(is_exact_match(query, identity) for identity in identities):
             await read_counts(self.tx, [query_variant], counts)
         scored = []
         for identity in identities:
-            verdict = compare(query_variant, form_of_identity(identity), counts)
+            verdict = compare(query_variant, build_index_variant(identity), counts)
             last_name_level = verdict.levels[0]  # Most candidates fail on this, which saves the slower exact test.
-            exact = last_name_level != "other" and is_exact(query, identity)
+            exact = last_name_level != "other" and is_exact_match(query, identity)
             scored.append((exact, verdict.stranger, identity))
         return scored
 
-    async def _match_loaded_people(self, query: Wanted, query_variant: Form) -> list[Match]:
+    async def _match_loaded_people(self, query: PatientQuery, query_variant: NameVariant) -> list[Match]:
         """Return a match for each loaded person who is exact or scores high enough to be listed."""
         people = [
             (patient, _collect_searchable_variants(patient.entries))
@@ -140,18 +140,18 @@ class Search:
             if exact or score >= LISTED_BITS:
                 has_zip = not query.zip or any(query.zip == variant.zip for variant in variants)
                 exact = exact and has_zip and _is_unambiguous_match(query_variant.middle, patient)
-                match = match_of(patient, identity, score, is_exact=exact)
+                match = build_match(patient, identity, score, is_exact=exact)
                 matches.append(replace(match, verdict=verdict))
         return matches
 
     def _choose_best_variant(
-        self, query: Wanted, query_variant: Form, variants: Mapping[Form, Identity]
-    ) -> tuple[bool, Verdict, Identity]:
+        self, query: PatientQuery, query_variant: NameVariant, variants: Mapping[NameVariant, Identity]
+    ) -> tuple[bool, ComparisonResult, Identity]:
         """Return whether a patient's best name variant is exact, its comparison result, and its index entry."""
         ranked = []
         for variant, identity in variants.items():
             verdict = compare(query_variant, variant, self._candidates.counts)
-            ranked.append((is_exact(query, identity), verdict.stranger, variant, verdict))
+            ranked.append((is_exact_match(query, identity), verdict.stranger, variant, verdict))
         exact, _score, variant, verdict = max(ranked)  # The variants are distinct, so they break every tie.
         return exact, verdict, variants[variant]
 
@@ -163,7 +163,7 @@ class Search:
             for exact, score, identity in scored
             if exact and identity.patient_key not in keys_with_fills
         }
-        current_ids = await persons_of(self.tx, scores)
+        current_ids = await resolve_patient_ids(self.tx, scores)
         score_by_id = {patient_id: scores[key_and_zip] for key_and_zip, patient_id in current_ids.items()}
 
         targets = []
@@ -173,7 +173,7 @@ class Search:
                 continue
             if all(patient.patient_id != match.patient_id for match in matches):
                 newest_entry = patient.entries[-1]
-                targets.append(match_of(patient, identity_in(newest_entry.row), score, is_exact=False))
+                targets.append(build_match(patient, read_identity(newest_entry.row), score, is_exact=False))
         return targets
 
     async def animals(self, owner: Criteria, animal: Animal) -> list[Match]:
@@ -187,12 +187,12 @@ class Search:
         identities: set[Identity] = set()
         for first_name in first_names:
             for born_on in birth_dates:
-                queries.append(Wanted(Names.written(owner.last_name, first_name), born_on))
+                queries.append(PatientQuery(Names.written(owner.last_name, first_name), born_on))
                 identities |= await self._candidates.around(owner.last_name, first_name, born_on, animals=True)
 
         scored: list[_ScoredIdentity] = []
         for identity in identities:
-            best_score = max(animal_points(query, identity) for query in queries)
+            best_score = max(score_animal(query, identity) for query in queries)
             scored.append((False, best_score, identity))
         await self._candidates.read(
             identity.patient_key for _, score, identity in best_first(scored) if score >= POINTS_MIN
@@ -212,11 +212,11 @@ class Search:
         """Return the matches with each person compared with the most similar other person in the list."""
         return await Hints(self._candidates).with_differences(listed)
 
-    def all_records_of(self, people: Sequence[str]) -> Sequence[Row] | None:
+    def get_loaded_records(self, people: Sequence[str]) -> Sequence[Row] | None:
         """Return all records of these patient IDs if this search has loaded them, so that a report need not load them again."""
         if not self.is_complete or any(patient_id not in self.known for patient_id in people):
             return None
-        entries = entries_of(people, [*self.known.values()])
+        entries = select_patient_records(people, [*self.known.values()])
         rows_by_fill_key = {entry.record: entry.row for entry in entries}
         return [*rows_by_fill_key.values()]
 
@@ -247,32 +247,32 @@ class Search:
     """The released name."""
 
 
-def _build_query(criteria: Criteria) -> Wanted:
+def _build_query(criteria: Criteria) -> PatientQuery:
     names = Names.written(criteria.last_name, criteria.first_name)
-    return Wanted(names, criteria.date_of_birth.isoformat(), criteria.gender or "", short_zip(criteria.zip or ""))
+    return PatientQuery(names, criteria.date_of_birth.isoformat(), criteria.gender or "", short_zip(criteria.zip or ""))
 
 
-def _build_query_variant(criteria: Criteria, query: Wanted) -> Form:
+def _build_query_variant(criteria: Criteria, query: PatientQuery) -> NameVariant:
     """Return what the user typed as a name variant that the model can compare."""
-    variant = form_of_names(criteria.last_name, criteria.first_name, query.born_on, query.gender, query.zip)
+    variant = build_name_variant(criteria.last_name, criteria.first_name, query.born_on, query.gender, query.zip)
     middle = middle_words(criteria.middle_name or "")
-    return variant._replace(middle=middle, generation=generation_of(criteria.last_name))
+    return variant._replace(middle=middle, generation=parse_generation(criteria.last_name))
 
 
-def _match_animal(patient: Known, queries: Sequence[Wanted], requested: Animal) -> Match | None:
+def _match_animal(patient: LoadedPatient, queries: Sequence[PatientQuery], requested: Animal) -> Match | None:
     """Return an animal's best match with any of the queries, or None if it is too dissimilar to list."""
     animal_name = patient.entries[0].traits.animal
     scored = []
-    for identity in identities_in(patient.entries):
+    for identity in collect_identities(patient.entries):
         with_animal_name = identity._replace(first_name=animal_name or identity.first_name)
         for spelling in (identity, with_animal_name):
-            scored += [(is_exact(query, spelling), animal_points(query, spelling), identity) for query in queries]
+            scored += [(is_exact_match(query, spelling), score_animal(query, spelling), identity) for query in queries]
     exact, score, identity = max(scored)
     if not exact and score < POINTS_MIN:
         return None
     recorded_name = animal_name or identity.first_name
     has_requested_name = not requested.name or middle_words(requested.name) == middle_words(recorded_name)
-    return match_of(patient, identity, score, is_exact=exact and has_requested_name)
+    return build_match(patient, identity, score, is_exact=exact and has_requested_name)
 
 
 def _sort_matches(matches: Iterable[Match]) -> list[Match]:
@@ -282,26 +282,28 @@ def _sort_matches(matches: Iterable[Match]) -> list[Match]:
     )
 
 
-def _collect_searchable_variants(entries: Iterable[Entry]) -> Mapping[Form, Identity]:
+def _collect_searchable_variants(entries: Iterable[ParsedRecord]) -> Mapping[NameVariant, Identity]:
     """Return each record's name variant and index entry, without street and phone, which a query does not have."""
     distinct = {}
-    for entry in differing(entries):
+    for entry in select_distinct_records(entries):
         last_name, first_name, born_on, gender, zip_code, _species = read_fill_patient(entry.row)
         distinct[last_name, first_name, born_on, gender, zip_code, entry.traits] = entry
-    return {entry.form._replace(street="", phone=""): identity_in(entry.row, entry.key) for entry in distinct.values()}
+    return {
+        entry.form._replace(street="", phone=""): read_identity(entry.row, entry.key) for entry in distinct.values()
+    }
 
 
-def _is_unambiguous_match(query_middle: Sequence[str], patient: Known) -> bool:
+def _is_unambiguous_match(query_middle: Sequence[str], patient: LoadedPatient) -> bool:
     """Return whether the records clearly belong to one person, whose middle name does not contradict the query's."""
     if patient.is_unclear:
         return False
     middle_names = {entry.traits.middle for entry in patient.entries} - {()}
     spelled_out = {words for words in middle_names if any(len(word) > 1 for word in words)}
     compared = spelled_out or middle_names  # Initials count only if no record spells the name out.
-    return not compared or not all(is_other_middle_name(query_middle, words) for words in compared)
+    return not compared or not all(middle_names_conflict(query_middle, words) for words in compared)
 
 
-async def persons_of(tx: Transaction, forms: Iterable[tuple[str, str]]) -> Mapping[tuple[str, str], str]:
+async def resolve_patient_ids(tx: Transaction, forms: Iterable[tuple[str, str]]) -> Mapping[tuple[str, str], str]:
     """Return the current patient ID for each pair of patient key and ZIP code in ``forms``.
 
     The ID is the key itself, unless an administrator has merged the key or separated its people.
@@ -313,6 +315,6 @@ async def persons_of(tx: Transaction, forms: Iterable[tuple[str, str]]) -> Mappi
     is_separated = await patients.told_apart(tx, decided_keys) if decided_keys else {}
     for key, zip_code in patient_ids:
         if key in decided_keys:
-            id_before_merges = key + part_of(key, zip_code) if is_separated.get(key) else key
+            id_before_merges = key + hash_id_suffix(key, zip_code) if is_separated.get(key) else key
             patient_ids[key, zip_code] = await patients.patient_of(tx, id_before_merges)
     return patient_ids

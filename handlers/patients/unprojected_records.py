@@ -18,7 +18,7 @@ from store.patients import identities
 
 
 @dataclass(slots=True)
-class Unread:
+class UnprojectedRecords:
     """The unread records of the birth dates that a request has needed so far.
 
     Call ``read`` before you read the projection's tables. It notes which messages are unread, so that on PostgreSQL no record is

@@ -1,7 +1,8 @@
 """Count how common names, streets and phones are, and load these counts for the matching model (rule 82).
 
-A count is the number of patient keys that have a value, and is stored under a hash of the value. A ``Form`` is one variant of a
-patient's details. Only the search for duplicates counts, so storing a record costs nothing extra. A count never decreases.
+A count is the number of patient keys that have a value, and is stored under a hash of the value. A name variant is one
+version of a patient's details. Only the search for duplicates counts, so storing a record costs nothing extra. A count
+never decreases.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from handlers.patients.keys import keyed_hash
-from handlers.patients.model import Counts, Form
+from handlers.patients.model import NameVariant, ValueFrequencies
 from store.contract import Transaction
 from store.patients import value_counts
 from store.patients.value_counts import Uncounted
@@ -21,7 +22,7 @@ _HASH_DIGITS: Final = 16
 """Two values with one hash would only share their count."""
 
 
-async def read_counts(tx: Transaction, forms: Iterable[Form], counts: Counts) -> None:
+async def read_counts(tx: Transaction, forms: Iterable[NameVariant], counts: ValueFrequencies) -> None:
     """Load into ``counts`` the frequencies that it lacks for these variants."""
     if missing := {value for form in forms for value in form.values} - counts.keys_with.keys():
         hashes = {value: _hash(value) for value in missing}
@@ -30,7 +31,7 @@ async def read_counts(tx: Transaction, forms: Iterable[Form], counts: Counts) ->
         counts.keys_with |= {value: stored.get(hashed, 0) for value, hashed in hashes.items()}
 
 
-async def uncounted_in(tx: Transaction, forms: Iterable[Form]) -> Uncounted:
+async def find_uncounted_values(tx: Transaction, forms: Iterable[NameVariant]) -> Uncounted:
     """Return the values of these forms that were not counted for their keys yet."""
     hashes_by_row: dict[tuple[str, str], list[str]] = {}
     for form in forms:

@@ -15,7 +15,7 @@ from operator import attrgetter
 from typing import Literal, NamedTuple
 
 from handlers.program.policy import Policy
-from handlers.reviews.clinical_alerts import Level, Rule, counted_days, levels_of, reached
+from handlers.reviews.clinical_alerts import Level, Rule, calculate_levels, find_counted_period, find_reached_runs
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
 from messages.values.alert_gaps import is_short_gap
@@ -70,12 +70,12 @@ def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, sinc
     supplies = fills.supplies
     if rule != "opioid_with_benzodiazepine":
         supplies = [supply for supply in supplies if not supply.is_clinic_methadone]
-    runs = [run for run in reached(levels_of(rule, supplies, policy)) if run[-1].last_on >= since]
+    runs = [run for run in find_reached_runs(calculate_levels(rule, supplies, policy)) if run[-1].last_on >= since]
     if not runs:
         return
     uses = []
     for supply in supplies:
-        if days := counted_days(rule, supply, policy):
+        if days := find_counted_period(rule, supply, policy):
             uses.append(_Use(days[0], days[1], supply, fills.origins[supply.key]))
     for episode in _join_runs(runs):
         yield from _find_episode_alerts(rule, episode, uses, fills, policy)

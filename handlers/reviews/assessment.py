@@ -17,8 +17,8 @@ from itertools import accumulate, permutations
 from operator import attrgetter
 
 from handlers.program.policy import Policy
-from handlers.reviews.clinical_alerts import Level, Rule, counted_days, levels_of, reached
-from handlers.reviews.refills import WAITING_SHARE, with_refills
+from handlers.reviews.clinical_alerts import Level, Rule, calculate_levels, find_counted_period, find_reached_runs
+from handlers.reviews.refills import WAITING_SHARE, adjust_for_refills
 from handlers.reviews.supply import Supply, daily_mme
 from messages.history_report import Result
 from store.reviews.treatments import RecordKey
@@ -28,7 +28,7 @@ _Period = tuple[date, date]
 
 
 @dataclass(frozen=True, slots=True)
-class Reached:
+class ReachedPeriod:
     """A period during which a threshold was reached."""
 
     first_on: date
@@ -40,11 +40,11 @@ class Reached:
 
 
 @dataclass(frozen=True, slots=True)
-class Assessed:
+class RuleAssessment:
     """The assessment of one rule."""
 
     rule: Rule
-    times: Sequence[Reached]
+    times: Sequence[ReachedPeriod]
     """The periods during which the threshold was reached, in order."""
     highest: float
     """The highest value on any day. For an overlap, it is the total number of days."""
@@ -78,20 +78,22 @@ class Span:
         return supply.received_on <= self.last_on and supply.may_end_on >= self.first_on
 
 
-def assess(rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *, is_whole: bool = True) -> Assessed:
+def assess(
+    rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *, is_whole: bool = True
+) -> RuleAssessment:
     """Assess one rule. The supplies must already be adjusted for early refills.
 
     ``is_whole`` is false if the patient may have supplies other than these.
     """
     levels = _list_levels(span, rule, supplies, policy)
-    periods = [_summarize_run(rule, run, supplies, span, policy) for run in reached(levels)]
+    periods = [_summarize_run(rule, run, supplies, span, policy) for run in find_reached_runs(levels)]
     if rule == "opioid_with_benzodiazepine":
         highest = sum(period.value for period in periods)
     else:
         highest = max((level.value for level in levels), default=0)
     unassessed = _find_incomplete_supplies(rule, supplies, span, is_reached=bool(periods))
     unassessed += _find_decisive_repeats(rule, supplies, periods, span, policy)
-    return Assessed(
+    return RuleAssessment(
         rule=rule,
         times=periods,
         highest=highest,
@@ -131,7 +133,7 @@ def _may_hide_mme(supply: Supply) -> bool:
 def _list_levels(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Policy) -> list[Level]:
     """Return the levels of a rule, cut to the assessed days."""
     levels = []
-    for level in levels_of(rule, supplies, policy):
+    for level in calculate_levels(rule, supplies, policy):
         if level.last_on < span.first_on or level.first_on > span.last_on:
             continue
         if level.first_on < span.first_on or level.last_on > span.last_on:
@@ -144,14 +146,14 @@ def _list_levels(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Pol
 
 
 def _find_decisive_repeats(
-    rule: Rule, supplies: Sequence[Supply], periods: Sequence[Reached], span: Span, policy: Policy
+    rule: Rule, supplies: Sequence[Supply], periods: Sequence[ReachedPeriod], span: Span, policy: Policy
 ) -> list[Supply]:
     """Return the possible duplicates that would reach the threshold in an additional period if they were separate fills.
 
     A repeat is a record that may report the same fill as the record named in its ``same_as``. A superseded record and its
     revision are certainly one fill, so each is tried without the other.
     """
-    if not any(supply.is_repeat and counted_days(rule, supply.as_dispensed(), policy) for supply in supplies):
+    if not any(supply.is_repeat and find_counted_period(rule, supply.as_dispensed(), policy) for supply in supplies):
         return []
     scenarios = [[supply for supply in supplies if not supply.is_superseded]]
     revision_keys = {supply.same_as for supply in supplies if supply.is_superseded}
@@ -159,7 +161,7 @@ def _find_decisive_repeats(
         scenarios.append([supply for supply in supplies if supply.key not in revision_keys])
     decisive: dict[RecordKey, Supply] = {}
     for scenario in scenarios:
-        as_separate_fills = with_refills(scenario, counts_repeats=True)
+        as_separate_fills = adjust_for_refills(scenario, counts_repeats=True)
         for supply in _find_causes_of_additional_periods(rule, supplies, as_separate_fills, periods, span, policy):
             decisive[supply.key] = supply
     return list(decisive.values())
@@ -169,20 +171,20 @@ def _find_causes_of_additional_periods(
     rule: Rule,
     supplies: Sequence[Supply],
     as_separate_fills: Sequence[Supply],
-    periods: Sequence[Reached],
+    periods: Sequence[ReachedPeriod],
     span: Span,
     policy: Policy,
 ) -> list[Supply]:
     """Return the possible duplicates that make ``as_separate_fills`` reach the threshold outside the known periods."""
     known_periods = [(period.first_on, period.last_on) for period in periods]
-    runs = reached(_list_levels(span, rule, as_separate_fills, policy))
+    runs = find_reached_runs(_list_levels(span, rule, as_separate_fills, policy))
     possible_periods = [(run[0].first_on, run[-1].last_on) for run in runs]
     additional_periods = [period for period in possible_periods if not _overlaps_any(period, known_periods)]
     if not additional_periods:
         return []
     period_by_key: dict[RecordKey, _Period] = {}
     for supply in as_separate_fills:
-        if counted_period := counted_days(rule, supply, policy):
+        if counted_period := find_counted_period(rule, supply, policy):
             period_by_key[supply.key] = counted_period
     duplicates = [supply for supply in supplies if supply.same_as and supply.key in period_by_key]
     cause_keys: set[RecordKey | None] = set()
@@ -204,7 +206,9 @@ def _overlaps_any(period: _Period, others: Sequence[_Period]) -> bool:
     return other_last_on >= first_on
 
 
-def _summarize_run(rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Span, policy: Policy) -> Reached:
+def _summarize_run(
+    rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Span, policy: Policy
+) -> ReachedPeriod:
     """Describe a run by its peak day, or by today if it is still going on."""
     first_on = run[0].first_on
     last_on = run[-1].last_on
@@ -216,16 +220,16 @@ def _summarize_run(rule: Rule, run: Sequence[Level], supplies: Iterable[Supply],
         day = level.first_on
     causes = []
     for supply in supplies:
-        if counted_period := counted_days(rule, supply, policy):
+        if counted_period := find_counted_period(rule, supply, policy):
             counted_from, counted_until = counted_period
             if counted_from <= day <= counted_until:
                 causes.append(supply)
     if rule == "opioid_with_benzodiazepine":
         overlap_days = (last_on - first_on).days + 1
-        return Reached(first_on, last_on, overlap_days, causes)
+        return ReachedPeriod(first_on, last_on, overlap_days, causes)
     if rule == "daily_mme":
         causes = [supply for supply in causes if daily_mme(supply)]
-    return Reached(first_on, last_on, level.value, causes)
+    return ReachedPeriod(first_on, last_on, level.value, causes)
 
 
 def _find_overlaps_if_deferred(supplies: Sequence[Supply], span: Span) -> list[Supply]:

@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import TypeVar
 
-from handlers.patients.names import sounds_of
-from handlers.patients.normalization import identity_in
-from handlers.reviews.projection import record_in
+from handlers.patients.names import encode_name_sounds
+from handlers.patients.normalization import read_identity
+from handlers.reviews.projection import read_patient_record
 from store.accounts.prescriber_numbers import NumberPair
 from store.patients.identities import IdentityRow
 from store.reviews.projection_progress import Page
@@ -56,7 +56,7 @@ class Backlog:
         self.late += page.late
         self._new += [(review.patient_key, review) for review in page.reviews]
         for row in page.records:
-            record = record_in(row)
+            record = read_patient_record(row)
             # The last column is the patient key under which this name variant is already stored, if it is.
             state, revision, stored_patient_key = row[_STATUS_COLUMNS]
             is_active = state == "active"
@@ -70,8 +70,8 @@ class Backlog:
             if npi := row["prescriber_npi"]:
                 self._number_pairs.add((record.prescriber, npi))
             if stored_patient_key != record.patient_key:
-                variant = identity_in(row, record.patient_key)
-                phonetic_codes = sounds_of(variant.last_name, variant.first_name)
+                variant = read_identity(row, record.patient_key)
+                phonetic_codes = encode_name_sounds(variant.last_name, variant.first_name)
                 self._written.append((variant.born_on, marshal.dumps((*variant, phonetic_codes))))
 
     def list_number_pairs(self) -> list[NumberPair]:

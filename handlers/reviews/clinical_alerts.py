@@ -19,7 +19,7 @@ from operator import attrgetter, itemgetter
 from typing import Literal, NamedTuple
 
 from handlers.program.policy import Policy
-from handlers.reviews.refills import with_refills
+from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.treatments import DAY
 
@@ -59,32 +59,32 @@ class Level(NamedTuple):
     """The prescribers of the counted supplies. It is empty except on the level that first reaches the threshold."""
 
 
-def alerts_of(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:
+def find_alerts(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:
     """Return each crossing of a threshold since a day. A threshold that was reached the day before is not crossed again."""
-    placed = with_refills(supplies)
+    placed = adjust_for_refills(supplies)
     # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
     without_clinic_methadone = [supply for supply in placed if not supply.is_clinic_methadone]
     alerts = []
-    for rule in switched_on(policy):
+    for rule in list_enabled_rules(policy):
         counted = placed if rule == "opioid_with_benzodiazepine" else without_clinic_methadone
-        for run in reached(levels_of(rule, counted, policy)):
+        for run in find_reached_runs(calculate_levels(rule, counted, policy)):
             first_level = run[0]
             if first_level.first_on >= since:
                 alerts.append(ClinicalAlert(rule, first_level.first_on, first_level.prescribers, run[-1].last_on))
     return sorted(alerts, key=attrgetter("raised_on"))
 
 
-def mme_on(supplies: Iterable[Supply], day: date) -> Decimal:
+def sum_daily_mme(supplies: Iterable[Supply], day: date) -> Decimal:
     """Return the known MME of one day, from supplies that are already adjusted for early refills."""
     return sum((daily_mme(supply) or Decimal(0) for supply in supplies if supply.covers(day)), Decimal(0))
 
 
-def reached(levels: Iterable[Level]) -> list[list[Level]]:
+def find_reached_runs(levels: Iterable[Level]) -> list[list[Level]]:
     """Return each run of consecutive levels that reach the threshold."""
     return [list(run) for is_reached, run in groupby(levels, key=attrgetter("is_reached")) if is_reached]
 
 
-def levels_of(rule: Rule, supplies: Iterable[Supply], policy: Policy) -> Iterator[Level]:
+def calculate_levels(rule: Rule, supplies: Iterable[Supply], policy: Policy) -> Iterator[Level]:
     """Yield the levels of a rule in date order.
 
     This makes one pass over the days on which a supply starts or stops counting, because someone may report 50,000 records
@@ -92,7 +92,7 @@ def levels_of(rule: Rule, supplies: Iterable[Supply], policy: Policy) -> Iterato
     """
     changes: list[tuple[date, int, Supply]] = []
     for supply in supplies:
-        if period := counted_days(rule, supply, policy):
+        if period := find_counted_period(rule, supply, policy):
             first_on, last_on = period
             changes += (first_on, _STARTS, supply), (last_on + DAY, _STOPS, supply)
     changes.sort(key=itemgetter(0))  # by day
@@ -108,7 +108,7 @@ def levels_of(rule: Rule, supplies: Iterable[Supply], policy: Policy) -> Iterato
             was_reached = is_reached
 
 
-def counted_days(rule: Rule, supply: Supply, policy: Policy) -> tuple[date, date] | None:
+def find_counted_period(rule: Rule, supply: Supply, policy: Policy) -> tuple[date, date] | None:
     """Return the first and the last day on which a rule counts a supply; None if it never does."""
     if rule == "prescribers_and_dispensers":
         last_on = supply.filled_on + DAY * (policy.alert_window_days - 1)
@@ -167,7 +167,7 @@ def _update_count(counter: Counter[str], name: str, delta: int) -> None:
         counter.pop(name)
 
 
-def switched_on(policy: Policy) -> Iterator[Rule]:
+def list_enabled_rules(policy: Policy) -> Iterator[Rule]:
     """Yield the rules for which the site has enabled emailed alerts."""
     if policy.alert_prescribers or policy.alert_dispensers:
         yield "prescribers_and_dispensers"

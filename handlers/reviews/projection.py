@@ -23,13 +23,13 @@ from dataclasses import dataclass, field
 from datetime import date
 
 from handlers.patients.keys import Person, is_animal, patient_key
-from handlers.patients.lookup import PatientLookup, concerned_by
+from handlers.patients.lookup import PatientLookup, load_patient_lookup
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
-from handlers.reviews.clinical_alerts import switched_on
-from handlers.reviews.schedules import Supplied, with_schedules
-from handlers.reviews.threshold_crossings import crossings_with_bases, find_recount_days, rules_of
-from handlers.reviews.treatments import course_of, join, plus, with_reviews
+from handlers.reviews.clinical_alerts import list_enabled_rules
+from handlers.reviews.schedules import ScheduledFill, load_scheduled_fills
+from handlers.reviews.threshold_crossings import find_crossings_with_evidence, find_recount_days, format_rule_versions
+from handlers.reviews.treatments import add_days, apply_reviews, build_course, join_courses
 from store.contract import Row, Transaction
 from store.fill_rows import StoredFill
 from store.patients import alerts, patients, proposals
@@ -40,14 +40,14 @@ from store.reviews.treatments import Mark, PatientRecord, RecordKey, Treatment, 
 
 Pair = tuple[str, str]
 """A patient and a prescriber."""
-Reviewed = dict[Pair, set[str]]
+ReviewDays = dict[Pair, set[str]]
 """The days on which a prescriber, or a delegate for that prescriber, reviewed a patient (rule 56)."""
 
 _FILL_COLUMNS = slice(len(StoredFill._fields))
 _FROM_FIRST_RECORD = ""
 
 
-def numbers_of(policy: Policy) -> str:
+def build_policy_fingerprint(policy: Policy) -> str:
     """Return a fingerprint of the rules and settings that the projection depends on. A change recounts every patient."""
     settings = policy.model_dump_json(
         include={
@@ -65,11 +65,11 @@ def numbers_of(policy: Policy) -> str:
             "alert_daily_mme",
         }
     )
-    return rules_of(policy) + str(policy.begins_on or "") + settings
+    return format_rule_versions(policy) + str(policy.begins_on or "") + settings
 
 
 @dataclass(frozen=True, slots=True)
-class Counted:
+class CountResult:
     """The result of counting some patients."""
 
     before: Collection[Treatment]
@@ -86,7 +86,7 @@ class Counted:
     """The evidence for each alert, and how certain it is."""
 
 
-async def write(tx: Transaction, counted: Counted, *, today: date) -> None:
+async def write(tx: Transaction, counted: CountResult, *, today: date) -> None:
     """Store the result. Only the differences are written."""
     await treatments.replace(tx, counted.before, counted.after)
     await treatments.mark_since(tx, counted.marks)
@@ -94,7 +94,7 @@ async def write(tx: Transaction, counted: Counted, *, today: date) -> None:
         await alerts.replace_crossings(tx, counted.alerts_since, counted.alerts, noticed_on=today, bases=counted.bases)
 
 
-def record_in(row: Row) -> PatientRecord:
+def read_patient_record(row: Row) -> PatientRecord:
     """Return a stored record under its patient. The row begins with the columns of the query ``stream.changed``."""
     # The columns are those of ``StoredFill``. Building one would cost two calls and an allocation for every record.
     (
@@ -138,7 +138,7 @@ def record_in(row: Row) -> PatientRecord:
 
 async def count_new(
     tx: Transaction, records: Sequence[PatientRecord], found: Sequence[Review], policy: Policy
-) -> Counted:
+) -> CountResult:
     """Add new records, and the new reviews in ``found``, to the courses that they touch.
 
     If a patient's other records are needed, the patient is only marked for a recount. That is the case after a merge, if
@@ -147,14 +147,14 @@ async def count_new(
     reviewed_keys = {review.patient_key for review in found}
     record_keys = {record.patient_key for record in records}
     merged_or_split = await patients.merged_or_told_apart(tx, reviewed_keys | record_keys)
-    has_alerts = any(switched_on(policy))
+    has_alerts = any(list_enabled_rules(policy))
     recount_from: dict[str, str] = {}
     if merged_or_split or has_alerts:
         recount_from = _first_days(record for record in records if has_alerts or record.patient_key in merged_or_split)
         recount_from |= dict.fromkeys(reviewed_keys & merged_or_split, _FROM_FIRST_RECORD)
 
     new_records = ((record.patient_key, record) for record in records if record.patient_key not in recount_from)
-    controlled_fills = await with_schedules(tx, new_records)
+    controlled_fills = await load_scheduled_fills(tx, new_records)
     new_reviews = [review for review in found if review.patient_key not in merged_or_split]
     changed_days = [((patient, record.prescriber), record.filled_on) for patient, record, _ in controlled_fills]
     changed_days += [
@@ -168,14 +168,14 @@ async def count_new(
     review_days = _group_review_days((review.patient_key, review) for review in (*new_reviews, *stored_reviews))
     stored_courses = await treatments.of_pairs(tx, first_change_by_pair)
     courses = _build_courses(stored_courses, controlled_fills, review_days, policy)
-    return Counted(before=stored_courses, after=courses, marks=recount_from)
+    return CountResult(before=stored_courses, after=courses, marks=recount_from)
 
 
 async def write_new(
     tx: Transaction,
     records: Sequence[PatientRecord],
     found: Iterable[Review],
-    counted: Counted,
+    counted: CountResult,
     *,
     today: date,
     may_exist: bool,
@@ -191,7 +191,7 @@ async def write_new(
 
 async def write_changed(tx: Transaction, changed: Mapping[RecordKey, PatientRecord | None]) -> None:
     """Replace records that were revised or voided, and mark their patients for a recount from the first day that changed."""
-    earlier = [record_in(row) for row in await projection_progress.versions(tx, changed)]
+    earlier = [read_patient_record(row) for row in await projection_progress.versions(tx, changed)]
     present = [record for record in changed.values() if record is not None]
     await treatments.drop_records(tx, [*earlier, *present])
     await treatments.add_records(tx, present)
@@ -203,7 +203,7 @@ def _first_days(records: Iterable[PatientRecord]) -> dict[str, str]:
     return earliest_days((record.patient_key, record.written_on) for record in records)
 
 
-async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -> Counted:
+async def recount_marked_patients(tx: Transaction, marks: Iterable[Mark], policy: Policy) -> CountResult:
     """Recount the marked patients, each from the day of the mark. Courses that ended before that day are kept."""
     marked_days = {mark.patient_key: mark.since_on for mark in marks}
     lookup, recount_from, possible_matches = await _find_affected_patients(tx, marked_days, policy)
@@ -219,8 +219,10 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
     courses += [course for course in stored_courses if course.ends_on < recount_from[course.patient_id]]
 
     alerts_since = await find_recount_days(tx, recount_from, policy, possible_matches)
-    evidence_by_alert = await crossings_with_bases(tx, lookup, alerts_since, stored_courses, policy, possible_matches)
-    return Counted(
+    evidence_by_alert = await find_crossings_with_evidence(
+        tx, lookup, alerts_since, stored_courses, policy, possible_matches
+    )
+    return CountResult(
         before=stored_courses,
         after=courses,
         alerts_since=alerts_since,
@@ -231,7 +233,7 @@ async def count_marked(tx: Transaction, marks: Iterable[Mark], policy: Policy) -
 
 async def _load_fills_to_recount(
     tx: Transaction, lookup: PatientLookup, recount_from: Mapping[str, str], stored_courses: Iterable[Treatment]
-) -> list[Supplied]:
+) -> list[ScheduledFill]:
     """Load each patient's fills of scheduled drugs from the recount day on, or from the start of a course still running then."""
     first_day_by_pair: dict[Pair, str] = {}
     first_day_by_patient = dict(recount_from)
@@ -245,7 +247,7 @@ async def _load_fills_to_recount(
     first_months = {key: month_of(day) for key, day in lookup.by_key(first_day_by_patient).items()}
     records = await treatments.records_since(tx, first_months) if first_months else ()
     patient_records = ((patient, record) for record in records if (patient := lookup.owner_of(record)) is not None)
-    controlled_fills = await with_schedules(tx, patient_records)
+    controlled_fills = await load_scheduled_fills(tx, patient_records)
     fills_to_recount = []
     for fill in controlled_fills:
         patient_id, record, _schedule = fill
@@ -263,9 +265,9 @@ async def _find_affected_patients(
     the set is widened until it includes every such patient.
     """
     while True:
-        lookup = await concerned_by(tx, marked_days)
+        lookup = await load_patient_lookup(tx, marked_days)
         recount_from = lookup.since(marked_days)
-        pending_matches = await proposals.open_pairs(tx, recount_from) if any(switched_on(policy)) else set()
+        pending_matches = await proposals.open_pairs(tx, recount_from) if any(list_enabled_rules(policy)) else set()
         # Both patients of a match get the earlier of their recount days.
         match_days = earliest_days(
             (patient, recount_from[member])
@@ -282,30 +284,30 @@ async def _find_affected_patients(
 
 
 def _build_courses(
-    stored_courses: Iterable[Treatment], fills: Iterable[Supplied], review_days: Reviewed, policy: Policy
+    stored_courses: Iterable[Treatment], fills: Iterable[ScheduledFill], review_days: ReviewDays, policy: Policy
 ) -> list[Treatment]:
     """Join the stored courses and the new fills of each patient and prescriber, and apply the reviews."""
     courses_by_pair: dict[Pair, list[Treatment]] = defaultdict(list)
     for course in stored_courses:
         courses_by_pair[course.patient_id, course.prescriber].append(course)
     for patient, record, schedule in fills:
-        courses_by_pair[patient, record.prescriber].append(course_of(patient, record, schedule, policy))
+        courses_by_pair[patient, record.prescriber].append(build_course(patient, record, schedule, policy))
     return [
-        with_reviews(course, review_days.get(pair, ()), policy)
+        apply_reviews(course, review_days.get(pair, ()), policy)
         for pair, courses in courses_by_pair.items()
-        for course in join(courses)
+        for course in join_courses(courses)
     ]
 
 
-def _find_first_review_days(fills: Iterable[Supplied], policy: Policy) -> dict[str, str]:
+def _find_first_review_days(fills: Iterable[ScheduledFill], policy: Policy) -> dict[str, str]:
     """Return for each patient the first day on which a review may count for these fills."""
     offset_days = -policy.review_window_days
-    return earliest_days([(patient, plus(record.written_on, offset_days)) for patient, record, _ in fills])
+    return earliest_days([(patient, add_days(record.written_on, offset_days)) for patient, record, _ in fills])
 
 
-def _group_review_days(patient_reviews: Iterable[tuple[str, Review]]) -> Reviewed:
+def _group_review_days(patient_reviews: Iterable[tuple[str, Review]]) -> ReviewDays:
     """Return the review days of each patient and prescriber. A review counts under each of the prescriber's numbers."""
-    days: Reviewed = defaultdict(set)
+    days: ReviewDays = defaultdict(set)
     for patient, review in patient_reviews:
         for prescriber in review.numbers:
             days[patient, prescriber].add(review.reviewed_on)

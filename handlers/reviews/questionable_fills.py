@@ -13,7 +13,7 @@ from operator import attrgetter
 from typing import Final
 
 from handlers.drugs.doses import Dose
-from handlers.reviews.repeats import with_repeats_marked
+from handlers.reviews.repeats import flag_repeats
 from handlers.reviews.supply import Supply, daily_mme
 from store.fill_rows import read_fill_key
 from store.reviews.treatments import RecordKey
@@ -22,10 +22,10 @@ _CORRECTED_DAYS_MAX: Final = 3
 """A corrected date filled is usually the date written or the date of pickup, so it is at most a weekend away."""
 
 
-def at_higher_dose(supplies: Collection[Supply]) -> dict[RecordKey, Supply]:
+def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Supply]:
     """Return each questionable opioid supply in its worst case, under its original key."""
     opioids = sorted((supply for supply in supplies if supply.holds("opioid")), key=attrgetter("received_on"))
-    flagged_by_key = {supply.key: supply for supply in with_repeats_marked(opioids)}
+    flagged_by_key = {supply.key: supply for supply in flag_repeats(opioids)}
     worst_cases = {}
     for supply in opioids:
         worst_case = _concentrate_dose(supply)

@@ -32,7 +32,7 @@ from heapq import heappop, heappush
 from math import inf
 from typing import Final
 
-from handlers.reviews.repeats import on_uncovered_days, with_repeats_marked
+from handlers.reviews.repeats import assign_uncovered_days, flag_repeats
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
 
@@ -55,7 +55,7 @@ _GroupKey = tuple[object, ...]
 """The values that a group of similar supplies has in common."""
 
 
-def with_refills(supplies: Iterable[Supply], *, counts_repeats: bool = False) -> list[Supply]:
+def adjust_for_refills(supplies: Iterable[Supply], *, counts_repeats: bool = False) -> list[Supply]:
     """Return the supplies of one patient, in the order received, with the days on which they are used.
 
     A repeat is a record that may report the same fill as another record. It counts only on days that nothing else covers.
@@ -65,13 +65,13 @@ def with_refills(supplies: Iterable[Supply], *, counts_repeats: bool = False) ->
     if len(received) <= 1:
         return received
     if not counts_repeats:
-        received = with_repeats_marked(received)
+        received = flag_repeats(received)
     distinct_fills = [*_estimate_questionable_days(supply for supply in received if not supply.is_repeat)]
     placed = _Timeline(distinct_fills).place_all()
     repeats = [supply for supply in received if supply.is_repeat]
     if not repeats:
         return placed
-    return sorted([*placed, *on_uncovered_days(repeats, placed)], key=_received_order)
+    return sorted([*placed, *assign_uncovered_days(repeats, placed)], key=_received_order)
 
 
 def _estimate_questionable_days(supplies: Iterable[Supply]) -> Iterator[Supply]:

@@ -10,10 +10,10 @@ from datetime import date, timedelta
 from pydantic import JsonValue
 
 from handlers.patients.keys import KEY_DIGITS
-from handlers.patients.lookup import concerned_by
+from handlers.patients.lookup import load_patient_lookup
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
-from handlers.reviews.treatments import plus, reminded_on, with_reviews
+from handlers.reviews.treatments import add_days, apply_reviews, list_reminder_due_dates
 from store.accounts import accounts
 from store.contract import Transaction
 from store.reviews import reviews, treatments
@@ -33,7 +33,7 @@ def list_triggering_due_dates(days: Collection[date], policy: Policy) -> list[da
         return sorted(days)
     due_dates: set[date] = set()
     for day in days:
-        due_dates.update(reminded_on(day, policy))
+        due_dates.update(list_reminder_due_dates(day, policy))
     return sorted(due_dates)
 
 
@@ -72,7 +72,7 @@ async def _apply_new_reviews(tx: Transaction, listed: Sequence[Treatment], polic
     if not listed:
         return []
     first_days = earliest_days((treatment.patient_id, _first_day_of_new_reviews(treatment)) for treatment in listed)
-    lookup = await concerned_by(tx, {patient_id[:KEY_DIGITS] for patient_id in first_days})
+    lookup = await load_patient_lookup(tx, {patient_id[:KEY_DIGITS] for patient_id in first_days})
     review_days: dict[tuple[str, str], set[str]] = defaultdict(set)
     for review in await reviews.since(tx, lookup.by_key(first_days)):
         for patient_id in lookup.reviewed_patients(review):
@@ -81,10 +81,10 @@ async def _apply_new_reviews(tx: Transaction, listed: Sequence[Treatment], polic
     current = []
     for treatment in listed:
         days = review_days[treatment.patient_id, treatment.prescriber]
-        current.append(with_reviews(treatment, days, policy) if days else treatment)
+        current.append(apply_reviews(treatment, days, policy) if days else treatment)
     return current
 
 
 def _first_day_of_new_reviews(treatment: Treatment) -> str:
     """Return the first day on which a review can postpone the treatment's due date."""
-    return plus(treatment.reviewed_on or treatment.began_on, 1)
+    return add_days(treatment.reviewed_on or treatment.began_on, 1)

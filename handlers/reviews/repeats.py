@@ -31,7 +31,7 @@ _UNCOVERED: Final = b"\0"
 _COVERED: Final = b"\1"
 
 
-def with_repeats_marked(supplies: list[Supply]) -> list[Supply]:
+def flag_repeats(supplies: list[Supply]) -> list[Supply]:
     """Return the supplies with possible duplicates flagged. The supplies must be in the order received.
 
     Each record of a duplicated fill names another one in ``same_as``. Those that do not count get ``is_repeat``.
@@ -108,7 +108,7 @@ def _split_into_fills(alike: Sequence[Supply]) -> Sequence[Sequence[Supply]]:
     return fills if len(fills) >= _REUSES_MIN else [alike]
 
 
-def on_uncovered_days(repeats: Sequence[Supply], placed: Sequence[Supply]) -> Iterator[Supply]:
+def assign_uncovered_days(repeats: Sequence[Supply], placed: Sequence[Supply]) -> Iterator[Supply]:
     """Yield the repeats with their ``own_days``: the first run of days on which nothing else of that medicine counts.
 
     Either record of a pair may be the true one, so the patient may have the drug on the days that only the repeat covers.

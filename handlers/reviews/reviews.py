@@ -10,9 +10,9 @@ from __future__ import annotations
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import Person, patient_key
-from handlers.patients.lookup import named, person_in
-from handlers.patients.persons import known_with
-from handlers.patients.unprojected_records import Unread
+from handlers.patients.lookup import build_person, resolve_patient
+from handlers.patients.persons import load_patients_with_unprojected
+from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.registry import handles
 from handlers.rights.refused_queries import note_refusal
 from handlers.rights.users import actor_of
@@ -38,7 +38,7 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         raise Refuse(
             "not_linked", "The delegate was not linked when the review was made (rule 7).", field="reviewed_at"
         )
-    patient = await named(context.tx, message.patient)
+    patient = await resolve_patient(context.tx, message.patient)
     # A message identifies the patient either by ID or by name and birth date (``facts``).
     demographics = message.patient.facts
     await reviews.insert(
@@ -51,10 +51,10 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
         seq=context.seq,
-        also_key=await other_key(context.tx, person_in(demographics)) if demographics else "",
+        also_key=await find_alternate_key(context.tx, build_person(demographics)) if demographics else "",
     )
     result = {"patient_id": patient.patient_id}
-    if demographics is None or await _has_fills(context.tx, patient.key, person_in(demographics)):
+    if demographics is None or await _has_fills(context.tx, patient.key, build_person(demographics)):
         return Done(result)
     return Done(result, code="no_fills_yet", text=_NO_FILLS)
 
@@ -64,14 +64,14 @@ def key_without_sex(person: Person) -> str:
     return patient_key(person._replace(gender="U")) if person.gender in ("F", "M") else ""
 
 
-async def other_key(tx: Transaction, person: Person) -> str:
+async def find_alternate_key(tx: Transaction, person: Person) -> str:
     """Return a second key under which a review counts, or an empty string.
 
     If the person's sex is known, it is the key without a sex. Otherwise it is the key of the only sex that has fills.
     """
     if key := key_without_sex(person):
         return key
-    unprojected = Unread(tx)
+    unprojected = UnprojectedRecords(tx)
     keys_with_fills = []
     for sex in ("F", "M"):
         key = patient_key(person._replace(gender=sex))
@@ -82,13 +82,13 @@ async def other_key(tx: Transaction, person: Person) -> str:
 
 async def _has_fills(tx: Transaction, key: str, person: Person) -> bool:
     """Return whether this patient has a fill, or may have one that cannot be searched yet. A misspelled name has none."""
-    unprojected = Unread(tx)
+    unprojected = UnprojectedRecords(tx)
     if await _find_keys_with_fills(unprojected, key, person.born_on):
         return True
     return unprojected.complete_to is not None  # It is set if some records could not be searched.
 
 
-async def _find_keys_with_fills(unprojected: Unread, key: str, born_on: str) -> set[str]:
+async def _find_keys_with_fills(unprojected: UnprojectedRecords, key: str, born_on: str) -> set[str]:
     """Return the key if a fill was ever stored under it, or else the keys with fills that were merged with it.
 
     ``unprojected`` searches the records that are stored but not yet indexed by patient.
@@ -96,7 +96,7 @@ async def _find_keys_with_fills(unprojected: Unread, key: str, born_on: str) -> 
     if await identities.is_known(unprojected.tx, key, born_on=born_on):
         return {key}
     unprojected.note({key: born_on})  # It needs the birth date to find the records of a key.
-    patients = await known_with(unprojected, [key])
+    patients = await load_patients_with_unprojected(unprojected, [key])
     return {entry.key for patient in patients for entry in patient.entries}
 
 
@@ -105,7 +105,7 @@ async def requested(context: HandlerContext[ReviewRequested]) -> Done:
     """Allow or refuse a query, and record it. A refused query is recorded without the patient (rules 24, 60)."""
     message = context.message
     try:
-        patient = await named(context.tx, message.patient)
+        patient = await resolve_patient(context.tx, message.patient)
     except Refuse as refusal:
         raise await note_refusal(context, refusal, message.requester, message.on_behalf_of) from None
     await reviews.note_query(

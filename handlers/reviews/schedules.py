@@ -8,21 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from handlers.drugs.products import completed
+from handlers.drugs.products import complete_drug
 from handlers.patients.originals import read_original
 from handlers.reviews.attribution import attribute_records
-from handlers.reviews.supply import stated_schedules
+from handlers.reviews.supply import read_reported_schedules
 from handlers.reviews.treatments import SCHEDULES
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.reviews import supplies
 from store.reviews.treatments import PatientRecord
 
-Supplied = tuple[str, PatientRecord, str]
+ScheduledFill = tuple[str, PatientRecord, str]
 """A patient, a record of a scheduled drug, and the strictest schedule in it."""
 
 
-async def with_schedules(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[Supplied]:
+async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[ScheduledFill]:
     """Return the records that create a duty, with their schedules, and with one number for each prescriber.
 
     ``records`` has pairs of a patient ID and a record. If the drug table lacks a drug, the schedule that the pharmacy reported
@@ -47,7 +47,7 @@ async def with_schedules(tx: Transaction, records: Iterable[tuple[str, PatientRe
         schedule = schedule_by_product[record.product_id]
         text = original_texts.get(record.key) if original_texts else None
         if text:
-            reported_schedules = stated_schedules(record, text, read_original(text), drug_table)
+            reported_schedules = read_reported_schedules(record, text, read_original(text), drug_table)
             schedule = _choose_strictest({schedule, *reported_schedules})
         if schedule:
             scheduled.append((patient, record, schedule))
@@ -62,8 +62,8 @@ def _look_up_schedules(
     schedule_by_product = {}
     unknown_products = set()
     for product_id, ndcs in ndcs_by_product.items():
-        # ``completed`` derives the details that an entry of the table leaves out.
-        schedules = (completed(monitored[ndc]).schedule for ndc in ndcs if ndc in monitored)
+        # ``complete_drug`` derives the details that an entry of the table leaves out.
+        schedules = (complete_drug(monitored[ndc]).schedule for ndc in ndcs if ndc in monitored)
         schedule_by_product[product_id] = _choose_strictest(schedules)
         if not all(ndc in drug_table for ndc in ndcs):
             unknown_products.add(product_id)

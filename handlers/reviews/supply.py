@@ -22,11 +22,11 @@ from types import MappingProxyType
 from typing import Final, Literal
 
 from handlers.drugs.doses import Dose, daily_dose
-from handlers.drugs.ingredients import factors
-from handlers.drugs.products import completed, is_identified
+from handlers.drugs.ingredients import load_mme_factors
+from handlers.drugs.products import complete_drug, is_identified
 from handlers.patients.keys import is_animal
 from handlers.patients.originals import Original, read_ingredients, read_original
-from handlers.reviews.treatments import DAY, plus
+from handlers.reviews.treatments import DAY, add_days
 from messages.asap.values import canonical_quantity
 from messages.history_report import UNKNOWN_DAYS_MAX
 from store.contract import Row, as_moment
@@ -37,7 +37,7 @@ from store.reviews.treatments import PatientRecord, RecordKey
 
 SOLD_DAYS_MAX: Final = 90
 """No pharmacy holds a filled prescription for longer than this. A later date sold is a mistake."""
-REACH_DAYS: Final = 365 + SOLD_DAYS_MAX
+LOOKBACK_DAYS: Final = 365 + SOLD_DAYS_MAX
 """A supply that was filled up to this many days before a period may reach into it, so it must be read too."""
 _FIRST_DAY: Final = date(1900, 1, 1)
 _LAST_DAY: Final = date(2999, 12, 31)
@@ -296,18 +296,18 @@ def may_count(record: PatientRecord, day: str, window_days: int) -> bool:
     """
     days = record.days_supply or UNKNOWN_DAYS_MAX
     longest_reach = SOLD_DAYS_MAX + days + days // 2
-    return plus(record.filled_on, max(longest_reach, window_days)) >= day
+    return add_days(record.filled_on, max(longest_reach, window_days)) >= day
 
 
-def supply_of(
+def build_supply(
     record: PatientRecord,
     text: str,
     fields: Original,
-    known: Knowledge,
+    drug_table: Knowledge,
     today: date = date.max,
-    marks: str = "",
+    flags: str = "",
     *,
-    said_at: str = "",
+    reported_at: str = "",
     revision: int = 1,
 ) -> Supply:
     """Build the supply of a record.
@@ -316,32 +316,32 @@ def supply_of(
         record: The stored record.
         text: The record as the pharmacy sent it.
         fields: A function that returns a field of that text by its ASAP code.
-        known: The drug table's entries for the record's products.
+        drug_table: The drug table's entries for the record's products.
         today: The latest plausible date sold.
-        marks: The flags that the program has set on the record.
-        said_at: The time of the transaction that last reported the record.
+        flags: The flags that the program has set on the record.
+        reported_at: The time of the transaction that last reported the record.
         revision: The record's version number, starting at 1.
     """
     kind = _KINDS.get(fields(_PRODUCT_TYPE_FIELD), "ndc")
     ndcs = record.products if kind in ("ndc", "compound") else ()
-    # ``completed`` fills in the details that an entry of the drug table leaves out.
-    drugs = tuple(completed(known.monitored[ndc]) for ndc in ndcs if ndc in known.monitored)
-    is_known = bool(ndcs) and all(ndc in known for ndc in ndcs) and all(map(is_identified, drugs))
+    # ``complete_drug`` fills in the details that an entry of the drug table leaves out.
+    drugs = tuple(complete_drug(drug_table.monitored[ndc]) for ndc in ndcs if ndc in drug_table.monitored)
+    is_known = bool(ndcs) and all(ndc in drug_table for ndc in ndcs) and all(map(is_identified, drugs))
 
     dose = _NO_DOSE
     if kind == "compound":
         if is_known:
-            dose = _calculate_compound_dose(record, read_ingredients(text), fields(_UNIT_FIELD), known)
+            dose = _calculate_compound_dose(record, read_ingredients(text), fields(_UNIT_FIELD), drug_table)
     elif drugs:
         dose = _calculate_opioid_dose(drugs[0], record.quantity, fields(_UNIT_FIELD), record.days_supply)
-    is_from_program = _TREATMENT_MARK in marks
+    is_from_program = _TREATMENT_MARK in flags
     if is_from_program and _is_methadone(drugs):
         # The CDC's factors do not apply to addiction treatment. The dose is given in milligrams, as for buprenorphine.
-        methadone_mg = dose.mme and dose.mme / factors()["methadone"]
+        methadone_mg = dose.mme and dose.mme / load_mme_factors()["methadone"]
         dose = Dose(Decimal(0), methadone_mg)
 
     filled_on = min(max(date.fromisoformat(record.filled_on), _FIRST_DAY), _LAST_DAY)
-    sold_on = day_in(fields(_DATE_SOLD_FIELD))
+    sold_on = parse_day(fields(_DATE_SOLD_FIELD))
     if sold_on is not None:
         latest_sold_on = min(today, filled_on + DAY * SOLD_DAYS_MAX)
         if not filled_on <= sold_on <= latest_sold_on:
@@ -361,30 +361,30 @@ def supply_of(
         dose=dose,
         is_unknown=not is_known and kind != "cannabis",
         is_from_program=is_from_program,
-        version=RecordVersion(said_at, is_revision=is_revision, is_first=revision == 1),
+        version=RecordVersion(reported_at, is_revision=is_revision, is_first=revision == 1),
     )
 
 
-def supply_for_alerts(
-    record: PatientRecord, row: Row, known: Knowledge, zone: tzinfo, *, said_at: str = ""
+def build_alert_supply(
+    record: PatientRecord, row: Row, drug_table: Knowledge, zone: tzinfo, *, reported_at: str = ""
 ) -> Supply | None:
     """Return the supply of a record if emailed alerts count it. ``row`` has the record's original text and its flags.
 
     Alerts ignore animals and exempt records (rule 43), except a treatment program's methadone.
-    ``said_at`` is the time of the record's transaction, which distinguishes a revision from the record that it supersedes.
+    ``reported_at`` is the time of the record's transaction, which distinguishes a revision from the record that it supersedes.
     """
     is_exempt_or_animal = not record.has_duty
     if is_exempt_or_animal and (_TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
         return None
     text = row["original"]
-    supply = supply_of(
+    supply = build_supply(
         record,
         text,
         read_original(text),
-        known,
-        reported_on(row, zone),
+        drug_table,
+        find_report_date(row, zone),
         row["marks"],
-        said_at=said_at,
+        reported_at=reported_at,
         revision=row["revision"],
     )
     if is_exempt_or_animal and not supply.is_clinic_methadone:
@@ -392,7 +392,7 @@ def supply_for_alerts(
     return supply
 
 
-def reported_on(row: Row, zone: tzinfo = UTC) -> date:
+def find_report_date(row: Row, zone: tzinfo = UTC) -> date:
     """Return the day on which a record got its present content. Nobody could know of a later sale.
 
     A revision keeps the day received, so the time of its transaction counts. The oldest revisions have none.
@@ -425,7 +425,7 @@ def _calculate_compound_dose(
     for ndc, ingredient in zip(record.products, ingredients, strict=True):
         if ndc not in known.monitored:
             continue
-        drug = completed(known.monitored[ndc])
+        drug = complete_drug(known.monitored[ndc])
         if drug.drug_class != "opioid":
             continue
         quantity = canonical_quantity(ingredient("CDI04"))
@@ -439,16 +439,16 @@ def _calculate_compound_dose(
     return Dose(sum(amounts, Decimal(0)), None)
 
 
-def stated_schedules(record: PatientRecord, text: str, fields: Original, known: Knowledge) -> set[str]:
+def read_reported_schedules(record: PatientRecord, text: str, fields: Original, drug_table: Knowledge) -> set[str]:
     """Return the schedules that the pharmacy reported for products that the drug table lacks (DSP34, CDI06)."""
     codes = {fields("DSP34")}
     for ndc, ingredient in zip(record.products, read_ingredients(text), strict=False):
-        if ndc not in known:
+        if ndc not in drug_table:
             codes.add(ingredient("CDI06"))
     return {_SCHEDULES[code] for code in codes if code in _SCHEDULES}
 
 
-def day_in(text: str) -> date | None:
+def parse_day(text: str) -> date | None:
     """Return the day in a field of a record, if it has one."""
     try:
         return date.fromisoformat(text) if text else None

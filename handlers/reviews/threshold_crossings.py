@@ -15,20 +15,20 @@ from dataclasses import replace
 from datetime import date
 from typing import NamedTuple
 
-from handlers.patients.alert_groups import counted_together
+from handlers.patients.alert_groups import load_alert_groups
 from handlers.patients.lookup import PatientLookup
-from handlers.patients.namesakes import differing_in
+from handlers.patients.namesakes import parse_distinct_records
 from handlers.patients.originals import patient_text
 from handlers.program.policy import Policy
 from handlers.reviews.alert_episodes import CountedFills, Origin, find_prescriber_alerts
 from handlers.reviews.attribution import attribute_records
-from handlers.reviews.clinical_alerts import Rule, switched_on
-from handlers.reviews.questionable_fills import at_higher_dose
-from handlers.reviews.refills import with_refills
+from handlers.reviews.clinical_alerts import Rule, list_enabled_rules
+from handlers.reviews.questionable_fills import find_worst_case_supplies
+from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.revisions import find_revised_fills, find_superseded
 from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
-from handlers.reviews.supply import REACH_DAYS, Supply, daily_mme, may_count, supply_for_alerts
-from handlers.reviews.treatments import plus
+from handlers.reviews.supply import LOOKBACK_DAYS, Supply, build_alert_supply, daily_mme, may_count
+from handlers.reviews.treatments import add_days
 from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction
 from store.dispensing.drugs import knowledge_of
@@ -83,16 +83,16 @@ class _GroupAlert(NamedTuple):
     risk: Risk
 
 
-def rules_of(policy: Policy) -> str:
+def format_rule_versions(policy: Policy) -> str:
     """Return the versions of the rules that a site uses. If one changes, every patient is counted again."""
-    return f"{_SCHEDULES_EDITION}.{_ALERTS_EDITION}" if any(switched_on(policy)) else _SCHEDULES_EDITION
+    return f"{_SCHEDULES_EDITION}.{_ALERTS_EDITION}" if any(list_enabled_rules(policy)) else _SCHEDULES_EDITION
 
 
-async def crossings_of(
-    tx: Transaction, whose: PatientLookup, since: Mapping[str, str], courses: Iterable[Treatment], policy: Policy
+async def list_crossings(
+    tx: Transaction, lookup: PatientLookup, since: Mapping[str, str], courses: Iterable[Treatment], policy: Policy
 ) -> list[Crossing]:
-    """Return the crossings of ``crossings_with_bases``, in order."""
-    return sorted(await crossings_with_bases(tx, whose, since, courses, policy))
+    """Return the crossings of ``find_crossings_with_evidence``, in order."""
+    return sorted(await find_crossings_with_evidence(tx, lookup, since, courses, policy))
 
 
 async def find_recount_days(
@@ -103,7 +103,7 @@ async def find_recount_days(
     An ongoing alert may have begun any number of short gaps ago, and its doses since then decide what is a rise.
     The ``linked`` patients may be one person with another of them, so they may continue each other's alerts.
     """
-    if not any(switched_on(policy)) or not any(since.values()):
+    if not any(list_enabled_rules(policy)) or not any(since.values()):
         return since
     ongoing = await alerts.find_ongoing(tx, since)
     if not ongoing.isdisjoint(linked):
@@ -111,9 +111,9 @@ async def find_recount_days(
     return {**since, **dict.fromkeys(ongoing, "")}
 
 
-async def crossings_with_bases(
+async def find_crossings_with_evidence(
     tx: Transaction,
-    whose: PatientLookup,
+    lookup: PatientLookup,
     since: Mapping[str, str],
     courses: Iterable[Treatment],
     policy: Policy,
@@ -121,13 +121,13 @@ async def crossings_with_bases(
 ) -> dict[Crossing, Basis]:
     """Return the alerts of each patient from that patient's day in ``since``, with the evidence for each.
 
-    ``whose`` finds the patient of a record. ``courses`` are the stored courses of treatment. ``linked`` has the patients who
+    ``lookup`` finds the patient of a record. ``courses`` are the stored courses of treatment. ``linked`` has the patients who
     may be the same person as another of them.
     """
-    if not any(switched_on(policy)) or not since:
+    if not any(list_enabled_rules(policy)) or not since:
         return {}
     first_days = _find_first_days_to_read(since, courses, linked)
-    fills = await _load_fills(tx, whose, first_days, policy)
+    fills = await _load_fills(tx, lookup, first_days, policy)
     groups = await _group_fills(tx, fills)
     groups = await _separate_shared_numbers(tx, groups)
     groups = [_drop_superseded(group) for group in groups]
@@ -167,10 +167,10 @@ async def _load_fills(
 ) -> dict[RecordKey, _Fill]:
     """Return the fills that may count on each patient's first day or later."""
     window_days = policy.alert_window_days
-    lookback_days = max(REACH_DAYS, window_days)
+    lookback_days = max(LOOKBACK_DAYS, window_days)
     first_months = {}
     for patient_key, day in lookup.by_key(first_days).items():
-        first_months[patient_key] = month_of(plus(day, -lookback_days) if day else "")
+        first_months[patient_key] = month_of(add_days(day, -lookback_days) if day else "")
     records = await treatments.records_since(tx, first_months)
     relevant: dict[RecordKey, tuple[str, PatientRecord]] = {}
     for record in await attribute_records(tx, records):
@@ -188,7 +188,7 @@ async def _load_fills(
         if row is None:
             continue
         reported_at = row["said_at"]
-        supply = supply_for_alerts(record, row, drug_table, time_zone, said_at=reported_at)
+        supply = build_alert_supply(record, row, drug_table, time_zone, reported_at=reported_at)
         if supply is None:
             continue
         # The flag ``RETURNED`` is on a person's record that an earlier release stored as an animal's.
@@ -205,7 +205,7 @@ async def _group_fills(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> lis
         by_patient[fill.patient_id][key] = fill
     uniform = [patient for patient, own_fills in by_patient.items() if _have_same_details(own_fills.values())]
     groups = []
-    for match in await counted_together(tx, by_patient, uniform=uniform):
+    for match in await load_alert_groups(tx, by_patient, uniform=uniform):
         record_keys = (entry.record for person in match.persons for entry in person.entries)
         person_ids = [person.patient_id for person in match.persons]
         matched_fills = {key: fills[key] for key in record_keys if key in fills}
@@ -243,7 +243,7 @@ def _drop_superseded(group: _Group) -> _Group:
 
 def _build_worst_case(group: _Group) -> _Group | None:
     """Return the group with the doses that its questionable fills may hide, or None if it has no such fill."""
-    higher_doses = at_higher_dose([fill.supply for fill in group.fills.values()])
+    higher_doses = find_worst_case_supplies([fill.supply for fill in group.fills.values()])
     if not higher_doses:
         return None
     fills = (fill._replace(supply=higher_doses.get(key, fill.supply)) for key, fill in group.fills.items())
@@ -257,7 +257,7 @@ def _have_same_details(fills: Collection[_Fill]) -> bool:
     reported_texts = {(fill.row["dispenser"], patient_text(fill.row["original"])) for fill in fills}
     if len(reported_texts) == 1:
         return True
-    entries = differing_in(fill.row for fill in fills)
+    entries = parse_distinct_records(fill.row for fill in fills)
     details = {(entry.traits, entry.zip, entry.original(_STREET_FIELD)) for entry in entries}
     return len(details) == 1
 
@@ -268,14 +268,14 @@ def _find_group_alerts(group: _Group, since: Mapping[str, str], policy: Policy) 
     An alert is stored under the patient for whom the prescriber wrote, so that nobody learns the name in another record.
     """
     dispensed = [fill.supply for fill in group.fills.values()]
-    rules = [rule for rule in switched_on(policy) if _can_reach(rule, dispensed, policy)]
+    rules = [rule for rule in list_enabled_rules(policy) if _can_reach(rule, dispensed, policy)]
     if group.has_doubted_fill:
         rules = [rule for rule in rules if rule == "daily_mme"]
     if not rules or not dispensed:
         return
     counted = CountedFills(
         persons=frozenset(group.persons),
-        supplies=with_refills(dispensed),
+        supplies=adjust_for_refills(dispensed),
         origins={key: fill.origin for key, fill in group.fills.items()},
         is_certain=not group.is_doubtful and not group.has_doubted_fill,
     )

@@ -29,7 +29,7 @@ _OVERDUE_DAYS_MAX = 3660
 
 
 @lru_cache(maxsize=16_384)  # The same days come up again and again.
-def plus(day: str, days: int) -> str:
+def add_days(day: str, days: int) -> str:
     """Add a number of days to a day. The result is clamped to the range of the calendar.
 
     A record may name any date written. One from the year 1 must not stop the projection for all patients.
@@ -38,7 +38,7 @@ def plus(day: str, days: int) -> str:
     return date.fromordinal(min(max(ordinal, date.min.toordinal()), date.max.toordinal())).isoformat()
 
 
-def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Policy) -> Treatment:
+def build_course(patient_id: str, record: PatientRecord, schedule: str, policy: Policy) -> Treatment:
     """Return the course that consists of one record, without any reviews yet (rule 54).
 
     A prescription for more than 72 hours counts as missed until a timely review is found (rule 51). That does not apply if it
@@ -50,8 +50,8 @@ def course_of(patient_id: str, record: PatientRecord, schedule: str, policy: Pol
         and record.has_duty != FUTURE_DUTY  # The prescriber could not see such a record at the time.
     )
     filled_on = record.filled_on
-    supply_ends_on = plus(filled_on, max(record.days_supply - 1, 0))
-    ends_on = plus(supply_ends_on, policy.treatment_gap_days + 1)
+    supply_ends_on = add_days(filled_on, max(record.days_supply - 1, 0))
+    ends_on = add_days(supply_ends_on, policy.treatment_gap_days + 1)
     missed = record.written_on if needs_review else ""
     return Treatment(
         patient_id,
@@ -74,7 +74,7 @@ def _get_duty_start(policy: Policy) -> str:
     return policy.begins_on.isoformat() if policy.begins_on else ""
 
 
-def join(courses: Iterable[Treatment]) -> list[Treatment]:
+def join_courses(courses: Iterable[Treatment]) -> list[Treatment]:
     """Join the courses of one patient and prescriber where one begins before the other has ended (rule 54)."""
     joined: list[Treatment] = []
     for course in sorted(courses, key=_START_ORDER):
@@ -114,7 +114,7 @@ def _merge_day_lists(days: str, new_days: str) -> str:
     return " ".join(sorted({*days.split(), *new_days.split()}))
 
 
-def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy) -> Treatment:
+def apply_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy) -> Treatment:
     """Return the course with its last review, the due date of the next one, and the missed reviews (rules 51-53, 55).
 
     A review counts from the window before the first prescription to the end of the course. A course without a duty, or one that
@@ -131,11 +131,11 @@ def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy
             last_review_on = review_day
         # A review is timely on the date written and in the days before it, one by default (rule 51).
         for days_after_review in range(policy.review_window_days + 1):
-            written_on = plus(review_day, days_after_review)
+            written_on = add_days(review_day, days_after_review)
             if written_on in missed:
                 missed = f" {missed}".replace(f" {written_on}", "").lstrip()
     if last_review_on:
-        window_start = min(plus(course.prescribed_on, -policy.review_window_days), course.began_on)
+        window_start = min(add_days(course.prescribed_on, -policy.review_window_days), course.began_on)
         if last_review_on < window_start:
             last_review_on = None
 
@@ -145,9 +145,9 @@ def with_reviews(course: Treatment, reviewed_on: Collection[str], policy: Policy
     if course.ends_on >= duty_start and (is_continuous(course) or is_prolonged(course, policy)):
         interval_days = policy.review_days_schedule_v if course.is_schedule_v_only else policy.review_days
         interval_start = last_review_on or max(course.began_on, duty_start)
-        due_on = max(plus(interval_start, interval_days), duty_start)
+        due_on = max(add_days(interval_start, interval_days), duty_start)
         reminder_lead_days = max(policy.review_reminder_days or (0,))
-        if plus(due_on, -reminder_lead_days) > course.ends_on:
+        if add_days(due_on, -reminder_lead_days) > course.ends_on:
             due_on = None
 
     if course.reviewed_on == last_review_on and course.due_on == due_on and course.missed == missed:
@@ -175,10 +175,10 @@ def is_continuous(course: Treatment) -> bool:
 
 def is_prolonged(course: Treatment, policy: Policy) -> bool:
     """Return whether the supplies span more than the policy's limit, 90 days by default (rule 54)."""
-    return course.supply_ends_on >= plus(course.began_on, policy.treatment_prolonged_days)
+    return course.supply_ends_on >= add_days(course.began_on, policy.treatment_prolonged_days)
 
 
-def reminded_on(today: date, policy: Policy) -> list[date]:
+def list_reminder_due_dates(today: date, policy: Policy) -> list[date]:
     """Return the due dates that trigger a reminder today at a site with daily delivery (rule 55).
 
     Nobody is reminded of what has been overdue for ten years.

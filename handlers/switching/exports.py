@@ -12,7 +12,7 @@ from datetime import date
 from types import MappingProxyType
 from typing import Any, Final
 
-from handlers.dispensing.fill_cells import cells_of
+from handlers.dispensing.fill_cells import build_cells
 from handlers.program.policy import Policy
 from handlers.switching.licenses import UNDATED
 from handlers.switching.patient_names import patients_named
@@ -132,7 +132,7 @@ async def _delegates(_: Transaction, rows: Sequence[Row], policy: Policy) -> Lin
 async def _fills(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
     in_period = [row for row in rows if row["original"] is not None]
     known = await registrants.among(tx, {row["dispenser"] for row in in_period})
-    return [[cell and escaped(cell) for cell in cells_of(row, known.get(row["dispenser"]))] for row in in_period]
+    return [[cell and escaped(cell) for cell in build_cells(row, known.get(row["dispenser"]))] for row in in_period]
 
 
 async def _reviews(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:

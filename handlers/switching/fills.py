@@ -16,8 +16,14 @@ from types import MappingProxyType
 from typing import Final
 
 from handlers.context import HandlerContext, PrepareContext
-from handlers.dispensing.parsing import Run, patients_in, runs_in
-from handlers.dispensing.register_checks import EXEMPT, LATE, RegisterChecks, Source, checks_and_sources
+from handlers.dispensing.parsing import Run, collect_patients, collect_runs
+from handlers.dispensing.register_checks import (
+    EXEMPT,
+    LATE,
+    PharmacyRegistration,
+    RegisterChecks,
+    load_checks_and_registrations,
+)
 from handlers.outcomes import Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handles
@@ -75,8 +81,8 @@ def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ReadFills
     rules = _rules(now, policy)
     said_at = said_at_of(min(message.extracted_at or now, now))
     reader = _RowReader(message, rules, Ledger(rules))
-    runs = runs_in(reader.records(), received_on=rules.today.isoformat(), created_at=said_at)
-    return ReadFills(said_at, reader.pharmacies, runs, reader.refused, patients_in(runs))
+    runs = collect_runs(reader.records(), received_on=rules.today.isoformat(), created_at=said_at)
+    return ReadFills(said_at, reader.pharmacies, runs, reader.refused, collect_patients(runs))
 
 
 def check_fills(
@@ -199,7 +205,7 @@ async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ReadFills]
 async def _store(context: HandlerContext[ImportFills, ReadFills]) -> Outcome:
     read = context.prepared
     products = {product for run in read.runs for content in run.contents for product in content.products}
-    checks, sources = await checks_and_sources(context, read.pharmacies, products)
+    checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
     named = {run.pharmacy: read.pharmacies[run.pharmacy] for run in read.runs}
     numbers = {place: _numbers_of(pharmacy, sources[place]) for place, pharmacy in named.items()}
     rows: list[FillRow] = []
@@ -262,20 +268,22 @@ def _describe_batch(read: ReadFills, rows: Sequence[FillRow], numbers: Mapping[i
     )
 
 
-def _numbers_of(pharmacy: Pharmacy, source: Source) -> tuple[str, ...]:
+def _numbers_of(pharmacy: Pharmacy, source: PharmacyRegistration) -> tuple[str, ...]:
     """Return all numbers of a pharmacy, first the one under which its fills are stored. The register decides, if it can."""
     registered = source.known.numbers if source.known else ()
     return registered if pharmacy.dispenser in registered else (pharmacy.dispenser,)
 
 
-def _registrant(pharmacy: Pharmacy, number: str, source: Source) -> Registrant:
+def _registrant(pharmacy: Pharmacy, number: str, source: PharmacyRegistration) -> Registrant:
     registrant = registrant_of(pharmacy.fields)
     if source.known is None or number == pharmacy.dispenser:
         return registrant
     return registrant._replace(number=number, dea=source.known.dea, npi=source.known.npi)
 
 
-def _marked(run: Run, checks: RegisterChecks, source: Source, exemptions: Sequence[str | None]) -> Iterator[Content]:
+def _marked(
+    run: Run, checks: RegisterChecks, source: PharmacyRegistration, exemptions: Sequence[str | None]
+) -> Iterator[Content]:
     """Yield the contents with the marks and warnings of daily work, except those of a late report (check R31)."""
     for content, place, detail in zip(run.contents, run.lines, run.details, strict=True):
         if run.status == "void":

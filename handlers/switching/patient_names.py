@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from datetime import date
 
-from handlers.patients.keys import Person, is_animal, key_and_part
-from handlers.patients.namesakes import entry_in
+from handlers.patients.keys import Person, is_animal, split_patient_id
+from handlers.patients.namesakes import parse_record
 from messages.patient import IdentifyingFacts
 from store.contract import Transaction
 from store.history import fills
@@ -14,13 +14,13 @@ from store.history import fills
 
 async def patients_named(tx: Transaction, patient_ids: Collection[str]) -> Mapping[str, IdentifyingFacts]:
     """Return each patient as the newest active fill names them. A patient without one is left out."""
-    rows = await fills.newest(tx, {key_and_part(one)[0] for one in patient_ids})
+    rows = await fills.newest(tx, {split_patient_id(one)[0] for one in patient_ids})
     found: dict[str, IdentifyingFacts] = {}
     for row in sorted(rows, key=lambda row: str(row["filled_on"])):
-        entry = entry_in(row)
+        entry = parse_record(row)
         found |= dict.fromkeys((entry.key, *entry.ids), _facts(Person(*row[6:12])))
     # A review by facts has the part of a ZIP code that no fill needs to have. The key then decides.
-    return {one: facts for one in patient_ids if (facts := found.get(one) or found.get(key_and_part(one)[0]))}
+    return {one: facts for one in patient_ids if (facts := found.get(one) or found.get(split_patient_id(one)[0]))}
 
 
 def _facts(person: Person) -> IdentifyingFacts:

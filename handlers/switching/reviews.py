@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Outcome
-from handlers.patients.lookup import named, person_in
+from handlers.patients.lookup import build_person, resolve_patient
 from handlers.registry import handles
-from handlers.reviews.reviews import other_key
+from handlers.reviews.reviews import find_alternate_key
 from handlers.switching.accounts import role_of
 from handlers.switching.tally import RowRefused, row_by_row
 from messages.import_ import ImportedReview, ImportReviews
@@ -27,13 +27,16 @@ async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
     tx, prescriber_id = context.tx, await _prescriber_of(context, row)
     if row.reviewed_at > context.now:
         raise RowRefused("reviewed_at", "is in the future")
-    patient, day = await named(tx, NamedPatient(facts=row.patient)), context.policy.local_date(row.reviewed_at)
+    patient, day = (
+        await resolve_patient(tx, NamedPatient(facts=row.patient)),
+        context.policy.local_date(row.reviewed_at),
+    )
     who = {"part": patient.part, "reviewer_id": row.reviewer, "prescriber_id": prescriber_id}
     if await imports.has_review(tx, patient.key, **who, on=day, at=row.reviewed_at):
         return False
     await reviews.insert(
         tx, patient.key, **who, numbers=await reviews.numbers_of(tx, prescriber_id), reviewed_on=day,
-        reviewed_at=row.reviewed_at, seq=context.seq, also_key=await other_key(tx, person_in(row.patient)),
+        reviewed_at=row.reviewed_at, seq=context.seq, also_key=await find_alternate_key(tx, build_person(row.patient)),
     )  # fmt: skip
     return True
 

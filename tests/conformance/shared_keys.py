@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Any, cast
 
 from handlers.outcomes import Done, Outcome
-from handlers.patients.keys import Person, part_of, patient_key
+from handlers.patients.keys import Person, hash_id_suffix, patient_key
 from messages.patient import NamedPatient, PatientMerged, PatientRejoined, PatientSplit, PatientToldApart
 from messages.review import ReviewRecorded
 from store.contract import Store
@@ -35,7 +35,7 @@ def key(name: str) -> str:
 
 def one_of(name: str, zip_code: str) -> str:
     """Return the id of the person with this ZIP code."""
-    return key(name) + part_of(key(name), zip_code)
+    return key(name) + hash_id_suffix(key(name), zip_code)
 
 
 @dataclass

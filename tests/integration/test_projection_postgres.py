@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from handlers._legacy import find_persons
-from handlers.history.supplies import dispensed_to
+from handlers.history.supplies import load_patient_fills
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from store.contract import Store, Transaction
@@ -147,7 +147,7 @@ async def test_a_history_loses_no_fill_that_the_projection_reads_meanwhile(
         found = await find_persons(
             tx, Criteria(last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1))
         )
-        history = await dispensed_to(
+        history = await load_patient_fills(
             tx,
             [one.patient_id for one in found],
             born_on=["1980-01-01"],

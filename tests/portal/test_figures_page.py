@@ -8,7 +8,7 @@ from messages.lists.figures import ListedMeasure, ListedQuarter
 from tests.helpers.prescribing import dispense, fills_by
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN
-from workers.portal.trends import trend_of
+from workers.portal.trends import build_trend
 from workers.scheduler.scheduler import Scheduler
 
 
@@ -46,7 +46,7 @@ async def test_the_page_names_the_setting_that_turns_it_on(portal):
 def test_a_chart_has_a_gap_for_each_figure_that_is_not_shown():
     cells = ["20", "hidden", "0", "10", "unknown", "40", None]
     quarters = [ListedQuarter(quarter=str(place), all=cell and {"mme": cell}) for place, cell in enumerate(cells)]
-    trend = trend_of(ListedMeasure(name="mme", title="", unit="MME"), quarters)
+    trend = build_trend(ListedMeasure(name="mme", title="", unit="MME"), quarters)
     assert [point.y for point in trend.points] == [36, None, 66, 51, None, 6, None]
     assert [(start.quarter, end.quarter) for start, end in trend.lines] == [("2", "3")]
 

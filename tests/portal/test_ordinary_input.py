@@ -14,7 +14,7 @@ from tests.portal.people import ADMIN, OFFICER
 from workers.portal import wording
 from workers.portal.fields import Choice, Date, Mistake, Password, Text
 from workers.portal.form_data import Posted
-from workers.portal.text_input import addresses_in
+from workers.portal.text_input import parse_addresses
 
 
 def read_date(month, day="", year=""):
@@ -49,7 +49,7 @@ def test_no_date_is_guessed(boxes, advice):
     ("dana maple@x.org", ["dana", "maple@x.org"]),
 ])  # fmt: skip
 def test_names_are_dropped_from_addresses_but_typing_errors_are_not(text, addresses):
-    assert addresses_in(text) == addresses
+    assert parse_addresses(text) == addresses
 
 
 def test_every_field_for_an_address_takes_a_name_with_it():

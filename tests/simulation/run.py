@@ -16,7 +16,7 @@ from pydantic import SecretStr
 
 from handlers._legacy import read_drugs
 from handlers.patients.keys import use_secret
-from handlers.patients.lookup import key_of
+from handlers.patients.lookup import derive_patient_key
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
 from store.dispensing import drugs
@@ -73,7 +73,7 @@ async def simulate(
     """
     script, cast = expect(days, seed)
     use_secret("")  # the model needs the ids before there is a store
-    ids = {one.last_name: key_of(one.named) for one in cast.patients}
+    ids = {one.last_name: derive_patient_key(one.named) for one in cast.patients}
     say(
         f"This simulation plays {days} days of a small state in a few minutes: {len(script.lines):,} messages (seed {seed})."
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from handlers.patients.lookup import key_of
+from handlers.patients.lookup import derive_patient_key
 from messages.envelope import Envelope
 from messages.message import Message
 from messages.patient import NamedPatient
@@ -35,5 +35,5 @@ def entry_of(
 def _record(envelope: Envelope, message: Message, outcome: str) -> str:
     record = message.record
     if isinstance(record, NamedPatient):  # the trail names no patient for a refused query (rule 24)
-        return key_of(record) if outcome in ("done", "repeated") else ""
+        return derive_patient_key(record) if outcome in ("done", "repeated") else ""
     return envelope.message_id if record is None else str(record)

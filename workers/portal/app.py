@@ -109,7 +109,7 @@ async def _get(visit: Visit, page: Page, page_id: str) -> Response:
     if kept is not None and kept.is_for(visit.visitor):
         return kept.shown(visit)
     if page_id:
-        return visit.redirect(cached_pages.address_of(visit), _NOT_KEPT)
+        return visit.redirect(cached_pages.page_address(visit), _NOT_KEPT)
     visit.unsent = await unsent_forms.find(visit)
     return await (_give_back(visit, page) if visit.unsent.texts else page.handler(visit))
 
@@ -160,7 +160,7 @@ async def _hold_back(visit: Visit, page: Page) -> Response:
         notice = f"You are no longer signed in as the person who filled in the form. {notice}"
     elif not page.admits(visit.visitor):
         raise NotAllowed
-    return visit.redirect(cached_pages.address_of(visit), notice)
+    return visit.redirect(cached_pages.page_address(visit), notice)
 
 
 def _may_have_ended_session(visit: Visit) -> bool:
@@ -201,7 +201,7 @@ def _detour(visit: Visit, page: Page, notice: str = "") -> Response | None:
         if visit.request.url.path.startswith("/registrations/"):
             ended += " A decision on your registration also ends it. If we approved you, your password is the same."
         notice = f"{ended} {notice}".strip()
-    return visit.redirect(f"{stop}?{urlencode({'next': cached_pages.address_of(visit)}, safe='/')}", notice)
+    return visit.redirect(f"{stop}?{urlencode({'next': cached_pages.page_address(visit)}, safe='/')}", notice)
 
 
 def _problem(visit: Visit, status: int, words: tuple[str, str] | None = None) -> Response:

@@ -62,7 +62,7 @@ def split_id(request: Request) -> tuple[Request, str]:
     return Request({**request.scope, "query_string": query}, request.receive), page_id
 
 
-def address_of(visit: Visit) -> str:
+def page_address(visit: Visit) -> str:
     """Return the path and query of the request."""
     path, query = quote(visit.request.scope["path"]), visit.request.url.query
     return f"{path}?{query}" if query else path
@@ -73,7 +73,7 @@ async def keep(visit: Visit, response: Response) -> Response:
     if not isinstance(response, HTMLResponse) or "content-disposition" in response.headers or not visit.has_cookie:
         return response
     page = KeptPage(
-        address=address_of(visit),
+        address=page_address(visit),
         status=response.status_code,
         html=bytes(response.body).decode(),
         policy=response.headers.get(_POLICY),
@@ -98,7 +98,7 @@ async def find(visit: Visit, page_id: str) -> KeptPage | None:
         page = KeptPage.model_validate_json(await _shelf(visit).get(f"page {page_id}") or b"")
     except ValidationError:  # it is gone, or another release has kept it
         return None
-    return page if page.address == address_of(visit) else None
+    return page if page.address == page_address(visit) else None
 
 
 async def bookmarked(visit: Visit, bookmark: str) -> str | None:

@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 
 from messages.values.identifiers import FIRST_YEAR
 from workers.portal.form_data import UNSHOWN, Posted, Upload
-from workers.portal.text_input import addresses_in, date_parts
+from workers.portal.text_input import parse_addresses, parse_date_parts
 from workers.portal.wording import ask_for, size
 
 _IF_ONE_NAME = {
@@ -83,7 +83,7 @@ class Text(Field):
     def read(self, posted: Posted) -> Any:
         """Return the text. An e-mail address loses the name before it, and a line the tabs of a copied table."""
         text = super().read(posted)
-        if text and self.type == "email" and len(addresses := addresses_in(text)) == 1:
+        if text and self.type == "email" and len(addresses := parse_addresses(text)) == 1:
             return addresses[0]
         return text.replace("\t", " ") if text and not self.rows else text
 
@@ -198,7 +198,7 @@ class Date(Field):
         if not any(boxes):
             return None
         # A pasted date comes first, because the other boxes may still hold the date that the page proposed.
-        parts = next(filter(None, map(date_parts, (*boxes, " ".join(boxes)))), None)
+        parts = next(filter(None, map(parse_date_parts, (*boxes, " ".join(boxes)))), None)
         if parts is None:
             raise Mistake("Enter a month, a day and a year of four digits, like 4 28 1986.")
         if parts[0] < FIRST_YEAR:

@@ -23,7 +23,7 @@ _DATE_WORD: Final = re.compile(r"([0-9]+)(?:st|nd|rd|th)?|([^\W0-9_]+)")
 _ADDRESS_WORD: Final = re.compile(r'([<(\[]?)([^\s,;<>()\[\]"]+)')
 
 
-def date_parts(text: str) -> tuple[int, int, int] | None:
+def parse_date_parts(text: str) -> tuple[int, int, int] | None:
     """Return year, month and day of 4/28/1986, April 28th, 1986, 28-APR-1986, 1986-04-28 or 04281986. It may be no real day.
 
     Nothing is guessed: of two numbers the month is first, and a year has four digits.
@@ -39,7 +39,7 @@ def date_parts(text: str) -> tuple[int, int, int] | None:
     return None
 
 
-def addresses_in(text: str) -> list[str]:
+def parse_addresses(text: str) -> list[str]:
     """Return the addresses of ``Maple, Dana <dana@example.org>; mailto:lee@example.org``, each once.
 
     Only words before an address in brackets are a name. Others stay, so that a mistyped address is refused and not dropped.

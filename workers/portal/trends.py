@@ -33,7 +33,7 @@ class Trend(NamedTuple):
     lines: Sequence[tuple[Point, Point]]
 
 
-def trend_of(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Trend:
+def build_trend(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Trend:
     """Return the chart of a measure for all patients."""
     cells = [(quarter.all or {}).get(measure.name) for quarter in quarters]
     values = [_parse_number(cell) for cell in cells]

@@ -6,7 +6,7 @@ import json
 
 from starlette.datastructures import ImmutableMultiDict
 
-from workers.portal.cached_pages import address_of
+from workers.portal.cached_pages import page_address
 from workers.portal.form_data import Posted
 from workers.portal.request_context import VISITOR, Visit
 from workers.portal.session_cache import Shelf
@@ -30,4 +30,4 @@ async def forget(visit: Visit) -> None:
 
 
 def _open_form_cache(visit: Visit, reader: str) -> Shelf:
-    return Shelf(visit.site, visit.browser, f"unsent {reader} {address_of(visit)}")
+    return Shelf(visit.site, visit.browser, f"unsent {reader} {page_address(visit)}")

@@ -17,10 +17,17 @@ from functools import partial
 from typing import NamedTuple
 
 from handlers.context import Programme
-from handlers.patients.duplicates import compare_new, writes_of
+from handlers.patients.duplicates import compare_new, plan_writes
 from handlers.patients.rekeying import next_moves, write_moves
 from handlers.reviews.backlog import Backlog
-from handlers.reviews.projection import count_marked, count_new, numbers_of, write, write_changed, write_new
+from handlers.reviews.projection import (
+    build_policy_fingerprint,
+    count_new,
+    recount_marked_patients,
+    write,
+    write_changed,
+    write_new,
+)
 from store.accounts import prescriber_numbers
 from store.contract import Conflict, Store, Transaction
 from store.dispensing import unprojected_patients
@@ -77,7 +84,7 @@ class TreatmentsProjection:
         self._move_safe_position(state.horizon)
         if state.rekeyed_seq is not None:
             return await self._rekey(state, state.rekeyed_seq)
-        progress, numbers = state.progress, numbers_of(self.programme.policy)
+        progress, numbers = state.progress, build_policy_fingerprint(self.programme.policy)
         is_behind = progress.passed_seq < self._safe_seq
         is_rebuild = progress.rebuild_to is not None and progress.passed_seq < progress.rebuild_to
         is_everybody_due = not is_rebuild and (progress.rebuild_to is not None or progress.numbers != numbers)
@@ -130,7 +137,7 @@ class TreatmentsProjection:
             state.progress.passed_seq >= state.horizon.seq and not state.late and state.progress.rebuild_to is None
         )
         is_counted = state.rekeyed_seq is None and not state.is_any_stale
-        return is_read and is_counted and state.progress.numbers == numbers_of(self.programme.policy)
+        return is_read and is_counted and state.progress.numbers == build_policy_fingerprint(self.programme.policy)
 
     def _move_safe_position(self, seen: Horizon) -> None:
         """Move the safe position. It is safe to read up to a horizon when all transactions that were writing then have ended."""
@@ -246,7 +253,7 @@ class TreatmentsProjection:
             return 0
         self._turn = state.progress.turn
         try:
-            for unit in writes_of(result, now=self.clock()):
+            for unit in plan_writes(result, now=self.clock()):
                 await self._write(unit)
         except Conflict:  # Another process does the work.
             return 0
@@ -290,7 +297,7 @@ class TreatmentsProjection:
         marks = await self.store.read(partial(treatments.stale, most=_PATIENTS))
         if not marks:
             return 0
-        counted = await self.store.read(lambda tx: count_marked(tx, marks, self.programme.policy))
+        counted = await self.store.read(lambda tx: recount_marked_patients(tx, marks, self.programme.policy))
 
         async def unit(tx: Transaction) -> None:
             await treatments.unmark(tx, marks)

@@ -54,7 +54,7 @@ async def strengths(store, *ndcs):
 
 
 async def take_back(store, ndc):
-    return await drug_changes.take_back(store, ndc, now=NOW)
+    return await drug_changes.remove_drug_correction(store, ndc, now=NOW)
 
 
 async def test_a_correction_reaches_all_packages_stays_and_can_be_taken_back(store):

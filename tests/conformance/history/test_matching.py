@@ -2,10 +2,10 @@
 
 import pytest
 
-from handlers.patients.alert_groups import counted_together
+from handlers.patients.alert_groups import load_alert_groups
 from handlers.patients.keys import Person, patient_key
-from handlers.patients.model import Counts
-from handlers.patients.name_variants import form_of_names
+from handlers.patients.model import ValueFrequencies
+from handlers.patients.name_variants import build_name_variant
 from handlers.patients.value_frequencies import _hash, read_counts
 from messages.patient import PatientMergeDeclined, PatientProposalsListed, PatientToldApart
 from tests.conformance.history.test_proposals import ADMINISTRATOR, proposals
@@ -23,7 +23,7 @@ async def hints(office, **typed):
 async def groups(office, key=KEY, **options):
     """Return the first and middle names in each group for alerts, and whether it has a doubt."""
     await proposals(office)
-    found = await office.store.read(lambda tx: counted_together(tx, [key], **options))
+    found = await office.store.read(lambda tx: load_alert_groups(tx, [key], **options))
     return {(" ".join(sorted(map(name_of, group.persons))), group.is_doubtful) for group in found}
 
 
@@ -128,10 +128,10 @@ async def test_a_second_fact_joins_a_common_name_at_another_address(office):
 
 
 async def test_each_key_is_counted_once_when_idle(office):
-    form = form_of_names("Olmedo", "Maria", BORN, "F", "06103")._replace(street="1 EXAMPLE")
+    form = build_name_variant("Olmedo", "Maria", BORN, "F", "06103")._replace(street="1 EXAMPLE")
 
     async def counted():
-        counts = Counts()
+        counts = ValueFrequencies()
         await office.store.read(lambda tx: read_counts(tx, [form], counts))
         return counts.patients, *(counts.keys_with[value] for value in form.values)
 

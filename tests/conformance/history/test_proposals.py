@@ -9,7 +9,7 @@ import pytest
 from handlers.history.proposals import _supplies
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients import duplicates
-from handlers.patients.keys import Person, part_of, patient_key
+from handlers.patients.keys import Person, hash_id_suffix, patient_key
 from handlers.program.policy import Policy
 from messages.history_report import Proposal
 from messages.patient import (
@@ -175,7 +175,7 @@ async def test_persons_told_apart_are_compared_with_others_again(office: Office)
     await office.send(PatientToldApart(patient_id=shared, **ADMINISTRATOR))
     after = await proposals(office)
     assert {one for proposal in after for one in proposal.patient_ids} == {
-        other, *(shared + part_of(shared, zip_code) for zip_code in ("06103", "06510")),
+        other, *(shared + hash_id_suffix(shared, zip_code) for zip_code in ("06103", "06510")),
     }  # fmt: skip
 
 
@@ -186,7 +186,7 @@ async def test_the_recent_fills_of_a_very_long_history_count_from_the_programs_d
         first_days.append(from_on)
         raise Refuse("too_many_fills", "There are too many.")
 
-    monkeypatch.setattr("handlers.history.proposals.dispensed_to", too_many)
+    monkeypatch.setattr("handlers.history.proposals.load_patient_fills", too_many)
     for now in ("2026-06-15T16:00Z", "2026-06-16T03:30Z"):  # noon and 23:30 of one day in Connecticut
         with pytest.raises(Refuse):
             await _supplies(None, set(), Policy(), datetime.fromisoformat(now))

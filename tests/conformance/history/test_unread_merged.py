@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from handlers.outcomes import Done
-from handlers.patients.keys import Person, part_of, patient_key
+from handlers.patients.keys import Person, hash_id_suffix, patient_key
 from messages.history import HistoryCopyRequested
 from messages.patient import PatientMerged, PatientToldApart
 from messages.review import ReviewRecorded
@@ -150,7 +150,7 @@ async def test_a_rebuild_adds_only_the_merged_one_of_two_namesakes(office):
     await office.read_all()
     key = key_of(UNLIKE)
     assert isinstance(await office.send(PatientToldApart(patient_id=key, **ADMINISTRATOR)), Done)
-    await merge(office, key_of(ROBIN), key + part_of(key, UNLIKE[3]))
+    await merge(office, key_of(ROBIN), key + hash_id_suffix(key, UNLIKE[3]))
     await begin_rebuild(office)
     assert numbers(await ask(office)) == of(*records[:2])
 

@@ -14,7 +14,7 @@ from datetime import UTC, date, datetime, timedelta
 import pytest
 from openpyxl import Workbook
 
-from handlers.dispensing.fill_cells import cells_of
+from handlers.dispensing.fill_cells import build_cells
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
@@ -430,7 +430,9 @@ async def exported(store):
     ]
     known = await store.read(lambda tx: registrants.among(tx, {row["dispenser"] for row in found}))
     out = io.StringIO()
-    csv.writer(out).writerows([COLUMNS, *(map(escaped, cells_of(row, known.get(row["dispenser"]))) for row in found)])
+    csv.writer(out).writerows(
+        [COLUMNS, *(map(escaped, build_cells(row, known.get(row["dispenser"]))) for row in found)]
+    )
     return out.getvalue()
 
 

@@ -8,8 +8,8 @@ from datetime import UTC, date, datetime, timedelta
 import pytest
 
 from handlers.program.policy import Policy
-from handlers.reviews.projection import numbers_of
-from handlers.reviews.treatments import with_reviews
+from handlers.reviews.projection import build_policy_fingerprint
+from handlers.reviews.treatments import apply_reviews
 from handlers.sweeps import ChoreSweep, sweeps
 from messages.dispensation import DispensationZeroReported
 from messages.dispenser import DispenserRegistered
@@ -108,7 +108,7 @@ async def test_sweeps_write_only_to_staff_before_the_first_day(state):
 )
 def test_the_next_review_of_a_running_treatment(reviews, ends_on, due_on):
     course = Treatment("p", "d", "2025-01-01", "2025-01-01", "2026-05-01", ends_on, ends_on, 17, 0, None, None, "")
-    assert with_reviews(course, reviews, Policy(begins_on=FIRST_DAY)).due_on == due_on
+    assert apply_reviews(course, reviews, Policy(begins_on=FIRST_DAY)).due_on == due_on
 
 
 @pytest.mark.parametrize(("text", "day"), [("", None), ("2026-06-23", FIRST_DAY)])
@@ -116,7 +116,7 @@ def test_the_setting(monkeypatch, text, day):
     monkeypatch.setenv("PMP_PROGRAMME__BEGINS_ON", text)
     policy = load_settings().programme
     assert policy.begins_on == day
-    assert (numbers_of(policy) == numbers_of(Policy())) == (day is None)
+    assert (build_policy_fingerprint(policy) == build_policy_fingerprint(Policy())) == (day is None)
 
 
 async def test_a_new_registration_keeps_an_added_login_until_it_is_removed(state):

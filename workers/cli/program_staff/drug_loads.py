@@ -14,8 +14,8 @@ from urllib.error import HTTPError
 from urllib.parse import urljoin
 from urllib.request import Request, urlopen
 
-from handlers.drugs.changes import Loaded
-from handlers.drugs.strengths import STRENGTHS, strengths_of
+from handlers.drugs.changes import LoadResult
+from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles, Remark
 from messages.errors import Malformed, Misconfigured, Permanent, Transient
 from messages.files.archives import ArchiveLimits
@@ -163,7 +163,7 @@ def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition
     with BytesIO(read(path)) as file, naming(path), open_table(file, [STRENGTHS], LIMITS) as found:
         for name in found.left_out:
             hint(f"warning: {name} is left out, because it has no header of a table of strengths.")
-        return strengths_of(found.table, ndc_digits=ndc_digits)
+        return parse_strengths_table(found.table, ndc_digits=ndc_digits)
 
 
 def _with_progress(lines: Iterator[str], file: IO[bytes], bar: Bar) -> Iterator[str]:
@@ -173,7 +173,7 @@ def _with_progress(lines: Iterator[str], file: IO[bytes], bar: Bar) -> Iterator[
         yield line
 
 
-def print_report(files: DrugFiles, loaded: Loaded, *, dry_run: bool, details: bool, json: bool) -> None:
+def print_report(files: DrugFiles, loaded: LoadResult, *, dry_run: bool, details: bool, json: bool) -> None:
     """Print what was loaded, and what was completed, corrected or left out."""
     if files.packages and not (files.has_products or files.bulk or loaded.number):
         hint("warning: package.txt has only numbers, and their products are not loaded. Load it with product.txt.")

@@ -11,9 +11,9 @@ from typing import Annotated
 from cyclopts import App, Parameter, validators
 
 from handlers.drugs import changes as drug_changes
-from handlers.drugs.products import completed, read_schedule
-from handlers.drugs.strengths import with_strengths
-from handlers.drugs.table import DrugFiles, entry_digits, labeler_digits
+from handlers.drugs.products import complete_drug, read_schedule
+from handlers.drugs.strengths import apply_strengths
+from handlers.drugs.table import DrugFiles, normalize_labeler_code, normalize_package_or_product_code
 from handlers.drugs.unknown_drugs import unknown_drugs
 from messages.errors import Permanent, PmpError, Transient
 from messages.values.identifiers import normalise_ndc
@@ -139,11 +139,13 @@ async def revert(
 ) -> None:
     """Take a correction back. The FDA's entry applies again, if there is one."""
     settings = site_settings()
-    digits = entry_digits(ndc, settings.programme.ndc_digits) or labeler_digits(ndc, settings.programme.ndc_digits)
+    digits = normalize_package_or_product_code(ndc, settings.programme.ndc_digits) or normalize_labeler_code(
+        ndc, settings.programme.ndc_digits
+    )
     if digits is None:
         raise WrongUse("Write a product as 0093-0058, a package as 0093-0058-01, or a labeler as 08290.")
     async with store_to_change(settings) as store:
-        if not await drug_changes.take_back(store, digits, now=now()):
+        if not await drug_changes.remove_drug_correction(store, digits, now=now()):
             raise Permanent(f"{digits} has no correction. `pmp drugs list --corrections` shows those that exist.")
     print_result({"reverted": digits}, f"The correction of {digits} is taken back.", json=json)
 
@@ -196,9 +198,9 @@ async def strengths(
     async with store_to_change(settings) as store:
         entries = (await store.read(store_drugs.contents)).entries
         own = {  # the other packages follow their products
-            ndc: completed(entry.drug) for ndc, entry in entries.items() if in_force(entries, ndc) is entry.drug
+            ndc: complete_drug(entry.drug) for ndc, entry in entries.items() if in_force(entries, ndc) is entry.drug
         }
-        drugs, unknown = with_strengths(own, given)
+        drugs, unknown = apply_strengths(own, given)
         await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in drugs}), now=now())
     if unknown:
         hint(
@@ -229,7 +231,7 @@ async def list_(
     async with existing_store(site_settings()) as store:
         table = (await store.read(store_drugs.contents)).entries
     numbers = sorted(ndc for ndc, entry in table.items() if entry.source == "operator" or not corrections)
-    found = (completed(drug) for ndc in numbers if (drug := in_force(table, ndc)))
+    found = (complete_drug(drug) for ndc in numbers if (drug := in_force(table, ndc)))
     entries = [drug for drug in found if wanted in ("", drug.schedule)]
     if json:
         print_json([_as_json(drug) for drug in entries])
@@ -267,7 +269,7 @@ async def show(ndc: Annotated[str, Parameter(help="With or without hyphens.")], 
         name = known.unmonitored.get(normal)
         why = "It is unknown" if name is None else f"The FDA lists it as {name}, without a monitored substance"
         raise Permanent(f"{normal} is not in the table of monitored drugs. {why}.")
-    drug = completed(known.monitored[normal])
+    drug = complete_drug(known.monitored[normal])
     if json:
         print_json(_as_json(drug))
         return

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 from cyclopts import App, Parameter
 
 from handlers.history.proposals import describe
-from handlers.patients.keys import part_of
+from handlers.patients.keys import hash_id_suffix
 from messages.errors import Permanent
 from messages.history_report import Proposal
 from messages.patient import (
@@ -134,7 +134,7 @@ async def merge(
             f"Only after `pmp patients tell-apart`, --zip says what to merge, at least twice. See `show {no}`."
         )
     key = stored.patient_id
-    into, *others = [key + part_of(key, plain_zip(one)) for one in zip_codes] or [key, stored.other_id]
+    into, *others = [key + hash_id_suffix(key, plain_zip(one)) for one in zip_codes] or [key, stored.other_id]
     done = "Merged. `pmp patients list --state merged` shows the number with which you can undo it."
     return await _send(PatientMerged, {"patient_id": into, "same_as": tuple(others)}, why, by, done)
 

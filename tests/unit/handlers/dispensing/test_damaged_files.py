@@ -9,9 +9,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from handlers.dispensing.apply_checks import CheckedSubmission
-from handlers.dispensing.parsing import ReadSubmission, read_file
+from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.dispensing.register_checks import RegisterChecks
-from handlers.dispensing.reports import result_of
+from handlers.dispensing.reports import build_result
 from handlers.program.policy import Policy
 from store.dispensing.dispensers import Dispenser
 from tests.helpers.pharmacy_files import OPIOID, TABLE, dispensing, file
@@ -52,7 +52,7 @@ def damaged(body: bytes, how: str, start: int, length: int, bit: int, inserted: 
             return body[:start]
 
 
-def check_and_count(read: ReadSubmission) -> tuple[list[str], int, int]:
+def check_and_count(read: ParsedSubmission) -> tuple[list[str], int, int]:
     """Return the prescription numbers to store, the records in error, and the faults. The counts must add up (rule 47)."""
     table = {OPIOID: TABLE[0]}
     register_checks = RegisterChecks({"AB1234563": KNOWN}, table, POLICY.local_date(NOW), POLICY)
@@ -65,7 +65,7 @@ def check_and_count(read: ReadSubmission) -> tuple[list[str], int, int]:
         assert len(stored) + errors == total
         assert len(after.errors) == errors
     assert all(counts.valid + counts.with_errors == counts.total for counts in after.report.pharmacies)
-    assert json.loads(json.dumps(result_of(after.report, [])))["verdict"] == after.report.verdict
+    assert json.loads(json.dumps(build_result(after.report, [])))["verdict"] == after.report.verdict
     listed = after.report.faults
     assert len(listed) == min(after.report.faults_total, read.rules.faults_listed)
     assert (after.report.verdict == "failed") is any(fault.severity == "file" for fault in listed)

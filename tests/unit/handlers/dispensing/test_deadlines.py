@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from handlers.dispensing.deadlines import (
     business_days_overdue,
-    cover_due_on,
-    covered_with,
+    compute_next_deadline,
+    compute_overdue_cutoff,
     due_on,
-    overdue_cover,
+    extend_coverage,
 )
 from handlers.program.dates import is_business_day
 from handlers.program.policy import Policy
@@ -58,15 +58,19 @@ def test_rule_40_the_deadline_is_the_first_business_day_after(dispensed_on: date
 @given(DAYS)
 def test_rule_41_exactly_seven_days_after_is_in_time(day: date) -> None:
     """Seven calendar days, also over holidays."""
-    assert due_on("veterinarian", day, POLICY) == cover_due_on("veterinarian", day, POLICY) == day + timedelta(days=7)
+    assert (
+        due_on("veterinarian", day, POLICY)
+        == compute_next_deadline("veterinarian", day, POLICY)
+        == day + timedelta(days=7)
+    )
 
 
 @given(DAYS, KINDS)
 def test_rule_42_a_dispenser_is_overdue_if_it_reported_only_up_to_that_day(today: date, kind: DispenserKind) -> None:
     """If it reported one day more, it is not."""
-    cover = overdue_cover(kind, today, POLICY)
-    assert cover_due_on(kind, cover, POLICY) < today
-    assert cover_due_on(kind, cover + timedelta(days=1), POLICY) >= today
+    cover = compute_overdue_cutoff(kind, today, POLICY)
+    assert compute_next_deadline(kind, cover, POLICY) < today
+    assert compute_next_deadline(kind, cover + timedelta(days=1), POLICY) >= today
 
 
 @given(DAYS, st.integers(1, 40))
@@ -105,7 +109,7 @@ def test_rule_42_a_period_covers_its_own_days_and_none_before(
 ) -> None:
     """Days after a gap count when the gap is closed."""
     given = [(june(begins), june(ends)) for begins, ends in periods]
-    assert covered_with(kind, june(covered_to), given, POLICY) == june(reached)
+    assert extend_coverage(kind, june(covered_to), given, POLICY) == june(reached)
 
 
 SPANS = st.lists(st.tuples(st.integers(1, 30), st.integers(0, 5)), max_size=8)
@@ -115,7 +119,7 @@ SPANS = st.lists(st.tuples(st.integers(1, 30), st.integers(0, 5)), max_size=8)
 def test_rule_42_the_first_missing_day_is_exact(covered_to: int, spans: list[tuple[int, int]]) -> None:
     """Every business day before it is covered."""
     periods = [(june(begins), june(begins) + timedelta(days=longer)) for begins, longer in spans]
-    reached = covered_with("pharmacy", june(covered_to), periods, POLICY)
+    reached = extend_coverage("pharmacy", june(covered_to), periods, POLICY)
     covered = {begins + timedelta(days=n) for begins, ends in periods for n in range((ends - begins).days + 1)}
     before = {june(covered_to) + timedelta(days=n + 1) for n in range((reached - june(covered_to)).days)}
     assert {day for day in before if is_business_day(day, POLICY)} <= covered

@@ -12,7 +12,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.dispensing.json_records import read_list
+from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import read_file
 from handlers.patients.originals import read_ingredients, read_original
 from handlers.program.policy import Policy
@@ -131,7 +131,7 @@ def json_as_written(value, chance):
 
 def list_of(*bodies):
     message = DispensationRecordsSubmitted.model_validate_json(json.dumps({"transaction": "T1", "records": bodies}))
-    return read_list(message, records.NOW, Policy())
+    return parse_record_list(message, records.NOW, Policy())
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from handlers.dispensing.deadlines import Overdue, listed_to_administrators
+from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserClosed, DispenserExemptionDeclared, DispenserExemptionEnded
@@ -37,7 +37,7 @@ def from_monday(days: int) -> list[date]:
 
 async def long_overdue(bench: Bench, day: date) -> list[Overdue]:
     async def unit(tx: Transaction) -> list[Sequence[Overdue]]:
-        return [page async for page in listed_to_administrators(tx, day, bench.programme.policy)]
+        return [page async for page in list_escalated_dispensers(tx, day, bench.programme.policy)]
 
     return [one for page in await bench.store.read(unit) for one in page]
 

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from handlers.dispensing.json_records import read_list
-from handlers.dispensing.parsing import ReadSubmission, read_file
+from handlers.dispensing.json_records import parse_record_list
+from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
 from messages.asap.table import Field, table
@@ -119,7 +119,7 @@ def as_file(record: Record, transaction: str = "T1") -> bytes:
     return write_transaction(VERSION, transaction, MADE_AT, [(pharmacy, [dispensed])], style=style)
 
 
-def json_faults(read: ReadSubmission) -> list[tuple[Any, ...]]:
+def json_faults(read: ParsedSubmission) -> list[tuple[Any, ...]]:
     """Return the faults with the names of JSON."""
     return [
         (
@@ -137,7 +137,7 @@ def _placeless(field: str) -> str:
     return ".".join("{}" if part.isdigit() else part for part in field.split("."))
 
 
-def kept(read: ReadSubmission) -> list[tuple[Any, ...]]:
+def kept(read: ParsedSubmission) -> list[tuple[Any, ...]]:
     """Return what is stored, without the original text."""
     return [
         (run.pharmacy, run.status, content._replace(original=""), detail)
@@ -198,7 +198,7 @@ def test_rule_45_json_and_file_give_the_same_result(
     message = DispensationRecordsSubmitted.model_validate_json(
         json.dumps({"transaction": "T1", "created_at": MADE_AT.isoformat(), "records": [body]})
     )
-    in_json = read_list(message, NOW, POLICY)
+    in_json = parse_record_list(message, NOW, POLICY)
     in_file = read_file(as_file(message.records[0]), NOW, POLICY)
     assert in_file.report.form == "records"
     assert json_faults(in_json) == json_faults(in_file)

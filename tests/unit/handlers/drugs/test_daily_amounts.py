@@ -5,7 +5,7 @@ from decimal import Decimal
 import pytest
 
 from handlers.drugs.doses import daily_amounts
-from handlers.drugs.products import completed, is_buprenorphine, is_gabapentinoid
+from handlers.drugs.products import complete_drug, is_buprenorphine, is_gabapentinoid
 from tests.unit.handlers.drugs.test_products import entry, judged
 
 
@@ -69,4 +69,4 @@ def test_gabapentinoids_buprenorphine_and_devices_are_told_apart():
     drugs = [entry(name) for name in ("gabapentin enacarbil", "pregabalin", "buprenorphine/naloxone", "oxycodone")]
     assert [is_gabapentinoid(drug) for drug in drugs] == [True, True, False, False]
     assert [is_buprenorphine(drug) for drug in drugs] == [False, False, True, False]
-    assert [completed(entry(name, drug_class="Device")).is_device for name in ("", "zolpidem")] == [True, False]
+    assert [complete_drug(entry(name, drug_class="Device")).is_device for name in ("", "zolpidem")] == [True, False]

@@ -10,7 +10,7 @@ import pytest
 
 from handlers._legacy import read_drugs
 from handlers.dispensing.exemptions import is_reportable
-from handlers.drugs.table import CSV_COLUMNS, product_digits
+from handlers.drugs.table import CSV_COLUMNS, normalize_product_code
 from handlers.program.policy import Policy
 from messages.errors import Invalid
 from store.contract import Transaction
@@ -123,7 +123,7 @@ def test_rule_44_a_file_of_another_kind_is_refused() -> None:
 )
 def test_rule_44_a_product_code_has_nine_digits(text: str, digits: str | None) -> None:
     """Zeros are added before each group, as in an NDC."""
-    assert product_digits(text) == digits
+    assert normalize_product_code(text) == digits
 
 
 @pytest.mark.parametrize(

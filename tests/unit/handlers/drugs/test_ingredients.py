@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from handlers.drugs.ingredients import mme_of_unit, read_composition
+from handlers.drugs.ingredients import compute_mme_per_unit, read_composition
 from store.dispensing.drugs import Composition
 
 
@@ -64,4 +64,4 @@ def test_composition_is_read_from_the_fda(given: tuple[str, str, str, str], comp
 )
 def test_rule_29_equivalents_of_a_unit(ingredient: str, strength: str, mme: str | None) -> None:
     """An unknown amount is none, and never zero."""
-    assert mme_of_unit(ingredient, strength) == (None if mme is None else Decimal(mme))
+    assert compute_mme_per_unit(ingredient, strength) == (None if mme is None else Decimal(mme))

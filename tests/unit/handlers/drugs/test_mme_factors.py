@@ -9,7 +9,7 @@ from decimal import Decimal
 import pytest
 
 from handlers.drugs.doses import daily_dose
-from handlers.drugs.ingredients import factor_tables
+from handlers.drugs.ingredients import load_mme_tables
 from store.dispensing.drugs import Composition, Drug
 
 # The table and key in mme.toml, the product, and the arithmetic for one day.
@@ -45,7 +45,7 @@ def test_a_fill_has_the_mme_of_its_source(table, key, composition, expected_mme)
 
 
 def test_every_factor_has_a_fill():
-    tables = {name: table for name, table in factor_tables().items() if isinstance(table, dict)}
+    tables = {name: table for name, table in load_mme_tables().items() if isinstance(table, dict)}
     tables |= tables.pop("as_salt")
     entries = {(name, key) for name, table in tables.items() for key in table}
     assert entries == {(table, key) for table, key, _, _ in FILLS}

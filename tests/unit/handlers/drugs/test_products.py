@@ -13,9 +13,16 @@ from pathlib import Path
 
 import pytest
 
-from handlers.drugs.doses import Dose, daily_dose, unit_of
-from handlers.drugs.products import WrongValue, completed, is_identified, judge_product, read_schedule, typed_drug
-from handlers.drugs.strengths import with_strengths
+from handlers.drugs.doses import Dose, daily_dose, get_quantity_unit
+from handlers.drugs.products import (
+    WrongValue,
+    classify_operator_entry,
+    classify_product,
+    complete_drug,
+    is_identified,
+    read_schedule,
+)
+from handlers.drugs.strengths import apply_strengths
 from store.dispensing.drugs import Composition, Drug
 
 LINES = Path(__file__).with_name("fda_products.tsv").read_text("utf-8").splitlines()
@@ -24,7 +31,7 @@ OXYCODONE, PATCH, SUBOXONE, COUGH_SYRUP = "50436-0158", "0378-9121", "12496-1208
 
 
 def judged(ndc, **changes):
-    return judge_product(ndc, ROWS[ndc] | changes)
+    return classify_product(ndc, ROWS[ndc] | changes)
 
 
 def entry(ingredient="", strength="", form="", schedule="", drug_class="", name="Made-up"):
@@ -164,7 +171,7 @@ def test_buprenorphine_is_counted_in_milligrams():
 
 
 def test_a_product_has_its_unit():
-    assert [unit_of(judged(ndc).drug) for ndc in (PATCH, COUGH_SYRUP, "0051-8462", "43093-100")] == [
+    assert [get_quantity_unit(judged(ndc).drug) for ndc in (PATCH, COUGH_SYRUP, "0051-8462", "43093-100")] == [
         "each",
         "mL",
         "g",
@@ -199,7 +206,7 @@ def test_a_product_has_its_unit():
 )
 def test_a_typed_strength_is_understood_whole_or_reported(ingredient, strength, form, mme):
     """Nine units for three days."""
-    typed = typed_drug(entry(ingredient, strength, form, "CII", "Opioid"))
+    typed = classify_operator_entry(entry(ingredient, strength, form, "CII", "Opioid"))
     assert (typed.drug.schedule, typed.drug.drug_class) == ("II", "opioid")
     assert daily_dose(typed.drug, "9", "", 3).mme == (mme and Decimal(mme))
     assert ("strength" in kinds(typed)) == (mme is None)
@@ -211,10 +218,10 @@ def test_typed_schedules_and_classes_are_normalized_or_refused():
     ]  # fmt: skip
     for wrong, column in ((entry(schedule="VI"), "schedule"), (entry(drug_class="opiod"), "class")):
         with pytest.raises(WrongValue) as caught:
-            typed_drug(wrong)
+            classify_operator_entry(wrong)
         assert caught.value.column == column
-    assert typed_drug(entry("naltrexone", drug_class="Opioid antagonist")).drug.drug_class == "other"
-    assert kinds(typed_drug(entry(schedule="II"))) == {"unknown"}
+    assert classify_operator_entry(entry("naltrexone", drug_class="Opioid antagonist")).drug.drug_class == "other"
+    assert kinds(classify_operator_entry(entry(schedule="II"))) == {"unknown"}
 
 
 @pytest.mark.parametrize(
@@ -239,14 +246,14 @@ def test_typed_schedules_and_classes_are_normalized_or_refused():
     ],
 )
 def test_a_row_with_only_texts_is_completed(old, schedule, drug_class, strength):
-    drug = completed(old)
+    drug = complete_drug(old)
     assert (drug.schedule, drug.drug_class, drug.composition.strength) == (schedule, drug_class, strength)
-    assert completed(drug) == drug
+    assert complete_drug(drug) == drug
 
 
 def test_a_loaded_strength_replaces_the_amounts():
     syrup = judged(COUGH_SYRUP).drug
-    (changed,), _ = with_strengths({syrup.ndc: syrup}, {syrup.ndc: Composition("codeine", "1 mg")})
+    (changed,), _ = apply_strengths({syrup.ndc: syrup}, {syrup.ndc: Composition("codeine", "1 mg")})
     assert (changed.schedule, daily_dose(changed, "200", "02", 10).mme) == ("V", 3)
 
 

@@ -5,7 +5,7 @@ from decimal import Decimal
 
 import pytest
 
-from handlers.measures.comparing import compare
+from handlers.measures.comparing import compare_with_peers
 from handlers.measures.publishing import publish
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import Cell, Figures, PrescriberFigures
@@ -39,7 +39,7 @@ def test_the_share_of_reviews(made, needed, share):
 
 def last_of(figures, specialty="Urology"):
     """Return the own figures and the medians of the last of some peers."""
-    *_, (_, facts) = compare((Recipient("", "", "", "Dentist", specialty), own) for own in figures)
+    *_, (_, facts) = compare_with_peers((Recipient("", "", "", "Dentist", specialty), own) for own in figures)
     return [row["own"] for row in facts["figures"]], [row["median"] for row in facts["figures"]]
 
 

@@ -4,8 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from handlers.patients.matching import POINTS_MIN, Names, Wanted, birth_date_points, evidence, is_exact, points
-from handlers.patients.names import sounds_of
+from handlers.patients.matching import (
+    POINTS_MIN,
+    Names,
+    PatientQuery,
+    birth_date_points,
+    evidence,
+    is_exact_match,
+    points,
+)
+from handlers.patients.names import encode_name_sounds
 from store.patients.identities import Identity
 
 ROBERT = Identity("1975-05-06", 0, "EXAMPLE-MOORE", "ROBERT", "M", "06103", "key")
@@ -13,9 +21,9 @@ ROBERT = Identity("1975-05-06", 0, "EXAMPLE-MOORE", "ROBERT", "M", "06103", "key
 
 def wanted(
     first: str = "Robert", last: str = "Example-Moore", born_on: str = "1975-05-06", gender: str = "M"
-) -> Wanted:
+) -> PatientQuery:
     """Return what a user looks for; by default Robert himself."""
-    return Wanted(Names.written(last, first), born_on, gender)
+    return PatientQuery(Names.written(last, first), born_on, gender)
 
 
 @pytest.mark.parametrize(
@@ -28,9 +36,9 @@ def wanted(
         pytest.param(wanted("Example-Moore", "Robert"), id="names in each other's field"),
     ],
 )
-def test_rule_82_equal_facts_are_an_exact_match(same: Wanted) -> None:
+def test_rule_82_equal_facts_are_an_exact_match(same: PatientQuery) -> None:
     """Such a person's report is released at once, if nobody else fits as well."""
-    assert is_exact(same, ROBERT)
+    assert is_exact_match(same, ROBERT)
     assert points(same, ROBERT) >= POINTS_MIN
 
 
@@ -46,16 +54,16 @@ def test_rule_82_equal_facts_are_an_exact_match(same: Wanted) -> None:
         pytest.param(wanted(gender="F"), id="another sex"),
     ],
 )
-def test_rule_83_a_similar_person_is_listed_and_never_released(similar: Wanted) -> None:
+def test_rule_83_a_similar_person_is_listed_and_never_released(similar: PatientQuery) -> None:
     """The user sees the person in a list, and decides."""
-    assert not is_exact(similar, ROBERT)
+    assert not is_exact_match(similar, ROBERT)
     assert points(similar, ROBERT) >= POINTS_MIN
 
 
 @pytest.mark.parametrize(
     "other", [wanted("Kim", "Other"), wanted(born_on="1931-11-22", gender=""), wanted("Kim", "Other", "1975-05-07")]
 )
-def test_another_person_is_not_listed(other: Wanted) -> None:
+def test_another_person_is_not_listed(other: PatientQuery) -> None:
     """One equal fact is not enough."""
     assert points(other, ROBERT) < POINTS_MIN
 
@@ -68,7 +76,11 @@ def test_birth_dates_are_compared_by_their_parts() -> None:
 
 def test_names_sound_the_same_in_any_order() -> None:
     """An index search by this code finds them, whatever the birth date is."""
-    assert sounds_of("Reed", "Catherine") == sounds_of("KATHERINE", "REID") != sounds_of("Reed", "Robert")
+    assert (
+        encode_name_sounds("Reed", "Catherine")
+        == encode_name_sounds("KATHERINE", "REID")
+        != encode_name_sounds("Reed", "Robert")
+    )
 
 
 @pytest.mark.parametrize(

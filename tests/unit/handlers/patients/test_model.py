@@ -4,8 +4,8 @@ from math import log2
 
 import pytest
 
-from handlers.patients.model import Counts, best_of, compare
-from handlers.patients.name_variants import form_of_names, street_in
+from handlers.patients.model import ValueFrequencies, compare, compare_patients
+from handlers.patients.name_variants import build_name_variant, normalize_street
 
 L, F = log2(20_000 / 4), log2(20_000 / 40)
 S, R = -20 + L + F + 15, -2 + 7 + 6 + 1
@@ -15,7 +15,7 @@ AWAY = {"zip": "06902", "street": "7 OAK", "phone": "2035550102"}
 
 
 def form(first="Robert", last="Example", born_on="1975-05-06", sex="M", key="", **facts):
-    return form_of_names(last, first, born_on, sex, "", key)._replace(**facts)
+    return build_name_variant(last, first, born_on, sex, "", key)._replace(**facts)
 
 
 def number(text="555000114", issuer="CT", kind="06"):
@@ -88,16 +88,19 @@ def middle(text):
     ],
 )
 def test_each_level_has_its_bits_in_either_order(first, second, stranger, relative):
-    for verdict in (compare(form(**first), form(**second), Counts()), compare(form(**second), form(**first), Counts())):
+    for verdict in (
+        compare(form(**first), form(**second), ValueFrequencies()),
+        compare(form(**second), form(**first), ValueFrequencies()),
+    ):
         assert (verdict.stranger, verdict.relative) == (pytest.approx(stranger), relative)
 
 
 def test_a_common_name_and_a_large_home_count_less_in_a_large_state():
-    counts = Counts(2**21, {("last", "example"): 16_380, ("first", "bob"): 984, ("first", "robert"): 32_728})
+    counts = ValueFrequencies(2**21, {("last", "example"): 16_380, ("first", "bob"): 984, ("first", "robert"): 32_728})
     counts.keys_with |= {("street", "12 ELM 06103"): 128, ("phone", HOME["phone"]): 256}
     names = 2 * log2(2**21 + 20_000) - 14 - 15 - 3
     assert compare(form(**HOME), form("Bob", **HOME), counts).stranger == pytest.approx(-21 + names + 15 + 12)
-    assert compare(form(), form(), Counts(2**21)).stranger == -21 + 16 + 12 + 15
+    assert compare(form(), form(), ValueFrequencies(2**21)).stranger == -21 + 16 + 12 + 15
 
 
 @pytest.mark.parametrize(
@@ -120,7 +123,7 @@ def test_a_common_name_and_a_large_home_count_less_in_a_large_state():
     ],
 )  # fmt: skip
 def test_the_result_and_whether_alerts_count_both(first, second, likeness, is_together):
-    verdict = compare(form(**first), form(**second), Counts())
+    verdict = compare(form(**first), form(**second), ValueFrequencies())
     assert (verdict.likeness, verdict.counts_together) == (likeness, is_together)
 
 
@@ -129,19 +132,21 @@ def test_the_result_and_whether_alerts_count_both(first, second, likeness, is_to
     [("one", {}, "probable", True), ("one", middle("b"), "weak", False), ("other", {}, "weak", False)],
 )
 def test_one_key_is_a_floor_for_the_commonest_name(key, facts, likeness, is_together):
-    counts = Counts(2**21, {("last", "example"): 30_000, ("first", "robert"): 30_000})  # 6.1 bits each
+    counts = ValueFrequencies(2**21, {("last", "example"): 30_000, ("first", "robert"): 30_000})  # 6.1 bits each
     verdict = compare(form(key="one", **HOME, **middle("a")), form(key=key, **AWAY, **facts), counts)
     assert (verdict.likeness, verdict.counts_together) == (likeness, is_together)
 
 
 def test_a_contradiction_under_one_key_outweighs_a_form_without_it():
     ann = [form(key="one", **HOME, **middle("ann")), form(key="one", **HOME)]
-    verdict = best_of(ann, [form(key="one", **AWAY, **middle("rose"))], Counts())
+    verdict = compare_patients(ann, [form(key="one", **AWAY, **middle("rose"))], ValueFrequencies())
     assert (verdict.likeness, verdict.counts_together) == ("probable", False)
 
 
 def test_a_verdict_names_what_agrees_and_what_differs():
-    verdict = compare(form(**HOME, **number()), form("Bob", **HOME, **number("555000141"), **middle("j")), Counts())
+    verdict = compare(
+        form(**HOME, **number()), form("Bob", **HOME, **number("555000141"), **middle("j")), ValueFrequencies()
+    )
     assert verdict.agrees == ("last name", "birth date", "sex", "street", "ZIP code", "phone")
     assert verdict.differs == ("first name", "identity number")
 
@@ -154,4 +159,4 @@ def test_a_verdict_names_what_agrees_and_what_differs():
     ],
 )  # fmt: skip
 def test_a_street_is_the_number_and_one_word(address, street):
-    assert street_in(address) == street
+    assert normalize_street(address) == street

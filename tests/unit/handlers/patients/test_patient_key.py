@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from handlers.patients import keys as patient_keys
-from handlers.patients.keys import Person, key_and_part, part_of, patient_key, use_secret
+from handlers.patients.keys import Person, hash_id_suffix, patient_key, split_patient_id, use_secret
 from messages.errors import Misconfigured
 
 ROBIN = Person("O'Brien-Sånchez", "Robin", "1980-01-31", "F", "06103")
@@ -95,12 +95,14 @@ def test_the_key_says_nothing_by_itself() -> None:
 def test_persons_of_one_key_are_told_apart_by_the_zip_code() -> None:
     """However it is written, its extension left out; a missing one is another's, and nothing of it can be read."""
     key = patient_key(ROBIN)
-    assert {part_of(key, zip_code) for zip_code in ("06103", "06103-1234", " 061031234 ")} == {part_of(key, "06103")}
-    assert part_of(key, "K1A 0B1") == part_of(key, "k1a0b1")
-    parts = {part_of(key, zip_code) for zip_code in ("06103", "06511", "")}
+    assert {hash_id_suffix(key, zip_code) for zip_code in ("06103", "06103-1234", " 061031234 ")} == {
+        hash_id_suffix(key, "06103")
+    }
+    assert hash_id_suffix(key, "K1A 0B1") == hash_id_suffix(key, "k1a0b1")
+    parts = {hash_id_suffix(key, zip_code) for zip_code in ("06103", "06511", "")}
     assert len(parts) == 3
-    assert all(key_and_part(key + part) == (key, part) and len(part) == 8 for part in parts)
-    assert key_and_part(key) == (key, "")
+    assert all(split_patient_id(key + part) == (key, part) and len(part) == 8 for part in parts)
+    assert split_patient_id(key) == (key, "")
 
 
 def test_where_one_name_ends_and_another_begins_matters() -> None:
@@ -126,11 +128,11 @@ def test_any_name_keeps_its_key(last: list[str], first: list[str], write: Callab
 
 def test_a_key_needs_the_secret_of_its_store() -> None:
     """Somebody who knows a name cannot find the birth date by trying (rule 113)."""
-    without = patient_key(ROBIN), part_of("k", "06103")
+    without = patient_key(ROBIN), hash_id_suffix("k", "06103")
     use_secret("ab" * 32)
-    with_secret = patient_key(ROBIN), part_of("k", "06103")
+    with_secret = patient_key(ROBIN), hash_id_suffix("k", "06103")
     use_secret("cd" * 32)
-    assert len({without, with_secret, (patient_key(ROBIN), part_of("k", "06103"))}) == 3
+    assert len({without, with_secret, (patient_key(ROBIN), hash_id_suffix("k", "06103"))}) == 3
 
 
 def test_no_key_is_made_before_the_secret_is_set(monkeypatch) -> None:

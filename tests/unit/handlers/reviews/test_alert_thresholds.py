@@ -6,9 +6,9 @@ import time
 from datetime import date, timedelta
 from decimal import Decimal
 
-from handlers.drugs.ingredients import factors
+from handlers.drugs.ingredients import load_mme_factors
 from handlers.program.policy import Policy
-from handlers.reviews.clinical_alerts import ClinicalAlert, alerts_of
+from handlers.reviews.clinical_alerts import ClinicalAlert, find_alerts
 from handlers.reviews.supply import Supply, daily_mme
 from store.dispensing.drugs import Composition, Drug
 
@@ -49,18 +49,18 @@ def supply(
 def test_rule_29_everything_is_off_by_default() -> None:
     """A site that switched nothing on has no alerts."""
     supplies = [supply(n, d, prescriber=f"P{n}", dispenser=f"D{n}") for n in range(9) for d in (OPIOID, BENZODIAZEPINE)]
-    assert alerts_of(supplies, Policy()) == []
+    assert find_alerts(supplies, Policy()) == []
 
 
 def test_rule_29_prescribers_and_dispensers_in_90_days() -> None:
     """Both limits must be reached within 90 days; it is raised on the day of the record that reaches them."""
     policy = Policy(alert_prescribers=3, alert_dispensers=2)
     two = [supply(0, prescriber="P1"), supply(10, prescriber="P2", dispenser="D2")]
-    assert alerts_of([*two, supply(90, prescriber="P3")], policy) == []
-    assert alerts_of([*two, supply(89, prescriber="P3")], policy) == [
+    assert find_alerts([*two, supply(90, prescriber="P3")], policy) == []
+    assert find_alerts([*two, supply(89, prescriber="P3")], policy) == [
         ClinicalAlert("prescribers_and_dispensers", on(89), frozenset({"P1", "P2", "P3"}), on(89))
     ]
-    assert alerts_of([supply(n, prescriber=f"P{n}") for n in range(5)], policy) == []
+    assert find_alerts([supply(n, prescriber=f"P{n}") for n in range(5)], policy) == []
 
 
 def test_rule_29_an_alert_is_raised_once_until_it_has_passed() -> None:
@@ -68,7 +68,7 @@ def test_rule_29_an_alert_is_raised_once_until_it_has_passed() -> None:
     policy = Policy(alert_opioid_with_benzodiazepine=True)
     supplies = [supply(0), supply(5, BENZODIAZEPINE), supply(20), supply(30, BENZODIAZEPINE)]
     again = [supply(200, prescriber="P2"), supply(200, BENZODIAZEPINE, prescriber="P3")]
-    assert [(one.raised_on, sorted(one.prescribers)) for one in alerts_of([*supplies, *again], policy)] == [
+    assert [(one.raised_on, sorted(one.prescribers)) for one in find_alerts([*supplies, *again], policy)] == [
         (on(5), ["P1"]), (on(200), ["P2", "P3"]),
     ]  # fmt: skip
 
@@ -76,8 +76,8 @@ def test_rule_29_an_alert_is_raised_once_until_it_has_passed() -> None:
 def test_rule_29_supplies_must_overlap() -> None:
     """A benzodiazepine from the day after the opioid's last day on is no overlap; on the last day it is."""
     policy = Policy(alert_opioid_with_benzodiazepine=True)
-    assert alerts_of([supply(0), supply(30, BENZODIAZEPINE)], policy) == []
-    assert [one.raised_on for one in alerts_of([supply(0), supply(29, BENZODIAZEPINE)], policy)] == [on(29)]
+    assert find_alerts([supply(0), supply(30, BENZODIAZEPINE)], policy) == []
+    assert [one.raised_on for one in find_alerts([supply(0), supply(29, BENZODIAZEPINE)], policy)] == [on(29)]
 
 
 def test_rule_29_daily_mme_adds_up() -> None:
@@ -85,22 +85,22 @@ def test_rule_29_daily_mme_adds_up() -> None:
     assert daily_mme(supply(0)) == Decimal(30)
     policy = Policy(alert_daily_mme=90)
     two = [supply(0, prescriber="P1"), supply(1, prescriber="P2")]
-    assert alerts_of(two, policy) == []
-    assert [one.raised_on for one in alerts_of([*two, supply(2, prescriber="P3")], policy)] == [on(2)]
+    assert find_alerts(two, policy) == []
+    assert [one.raised_on for one in find_alerts([*two, supply(2, prescriber="P3")], policy)] == [on(2)]
 
 
 def test_an_early_refill_starts_when_the_earlier_supply_ends() -> None:
     """A patient who always refills two days early never has two supplies at once. A further supply does add up."""
     policy = Policy(alert_daily_mme=60)
     refills = [supply(28 * n) for n in range(12)]
-    assert alerts_of(refills, policy) == []
-    assert [one.raised_on for one in alerts_of([*refills, supply(29, prescriber="P2")], policy)] == [on(29)]
+    assert find_alerts(refills, policy) == []
+    assert [one.raised_on for one in find_alerts([*refills, supply(29, prescriber="P2")], policy)] == [on(29)]
 
 
 def test_refills_on_the_first_days_add_up() -> None:
     """The second supply of a month, one day after the first, doubles what was dispensed for that day."""
     policy = Policy(alert_daily_mme=60)
-    assert [one.raised_on for one in alerts_of([supply(0), supply(1), supply(2)], policy)] == [on(1)]
+    assert [one.raised_on for one in find_alerts([supply(0), supply(1), supply(2)], policy)] == [on(1)]
 
 
 def test_rule_29_factors_follow_the_guideline() -> None:
@@ -111,7 +111,7 @@ def test_rule_29_factors_follow_the_guideline() -> None:
         "buprenorphine_patch": "0",
     }  # fmt: skip
     days_on = 3
-    assert factors() == {name: Decimal(factor) for name, factor in table.items()} | {
+    assert load_mme_factors() == {name: Decimal(factor) for name, factor in table.items()} | {
         "fentanyl_patch": days_on * Decimal("2.4")
     }
     patch = medicine("II", "opioid", "fentanyl", "25 mcg/h")
@@ -137,5 +137,5 @@ def test_many_records_under_one_name_take_little_time() -> None:
     ]
     policy = Policy(alert_prescribers=10_000, alert_opioid_with_benzodiazepine=True, alert_daily_mme=90)
     began = time.process_time()
-    assert alerts_of(supplies, policy) == []
+    assert find_alerts(supplies, policy) == []
     assert time.process_time() - began < 5

@@ -10,9 +10,9 @@ import pytest
 from handlers.patients.originals import read_original
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
-from handlers.reviews.clinical_alerts import alerts_of, switched_on
-from handlers.reviews.refills import with_refills
-from handlers.reviews.supply import daily_mme, supply_of
+from handlers.reviews.clinical_alerts import find_alerts, list_enabled_rules
+from handlers.reviews.refills import adjust_for_refills
+from handlers.reviews.supply import build_supply, daily_mme
 from store.dispensing.drugs import Composition, Drug, Knowledge
 from store.reviews.treatments import PatientRecord
 
@@ -41,12 +41,13 @@ def fill(day, product="oxy", *, days=30, quantity=60, number="", part=0, by="P1"
     record = PatientRecord(
         0, "", filled_on, at, number or f"{day}{product}", 0, str(quantity), part, "", by, filled_on, days, product, 1
     )
-    return supply_of(record, text, read_original(text), known, on(400))
+    return build_supply(record, text, read_original(text), known, on(400))
 
 
 def used(*supplies):
     return [
-        ((one.starts_on - FIRST).days, (one.ends_on - FIRST).days, one.days_early) for one in with_refills(supplies)
+        ((one.starts_on - FIRST).days, (one.ends_on - FIRST).days, one.days_early)
+        for one in adjust_for_refills(supplies)
     ]
 
 
@@ -68,7 +69,7 @@ def test_only_a_refill_in_the_last_quarter_or_a_handover_waits(second, expected)
 
 
 def test_a_habit_of_two_days_neither_doubles_the_dose_nor_drifts_away():
-    supplies = with_refills(fill(28 * number) for number in range(13))
+    supplies = adjust_for_refills(fill(28 * number) for number in range(13))
     assert assess("daily_mme", supplies, Span(FIRST, on(400)), POLICY).highest == 60
     assert supplies[-1].ends_on == on(28 * 12 + 29 + 7)
 
@@ -80,7 +81,10 @@ def test_a_habit_of_a_week_adds_up():
 def test_the_parts_of_a_fill_follow_each_other_unless_each_names_all_days():
     first, rest = {"number": "1", "part": 1, "quantity": 10}, {"number": "1", "part": 2, "quantity": 50}
     assert used(fill(0, days=5, **first), fill(1, days=25, **rest)) == [(0, 4, None), (5, 29, None)]
-    assert sum(daily_mme(one) for one in with_refills([fill(0, **first), fill(1, **rest)]) if one.covers(on(1))) == 60
+    assert (
+        sum(daily_mme(one) for one in adjust_for_refills([fill(0, **first), fill(1, **rest)]) if one.covers(on(1)))
+        == 60
+    )
 
 
 @pytest.mark.parametrize("sold_on", [on(349), on(401), date(9999, 12, 31), "soon"])
@@ -111,7 +115,7 @@ def test_a_number_that_is_no_ndc_is_not_looked_up():
 def test_an_unknown_strength_may_hide_that_a_refill_waits_into_an_overlap():
     vague = Knowledge(DRUGS | {"oxy2": replace(DRUGS["oxy2"], composition=Composition())}, {})
     for known, result in ((KNOWN, "reached"), (vague, "cannot_tell")):
-        supplies = with_refills([fill(0), fill(25, "oxy2", known=known), fill(57, "alp")])
+        supplies = adjust_for_refills([fill(0), fill(25, "oxy2", known=known), fill(57, "alp")])
         assert assess("opioid_with_benzodiazepine", supplies, Span(FIRST, on(99)), POLICY).result == result
 
 
@@ -127,10 +131,11 @@ def test_rule_93_less_knowledge_never_turns_reached_into_not_reached():
         vague = {name: chance.choice((one, replace(one, composition=Composition()))) for name, one in DRUGS.items()}
         less = Knowledge({name: one for name, one in vague.items() if chance.random() < 0.8}, {})
         whole, part = (
-            with_refills(fill(day, name, known=known, **facts) for day, name, facts in story) for known in (KNOWN, less)
+            adjust_for_refills(fill(day, name, known=known, **facts) for day, name, facts in story)
+            for known in (KNOWN, less)
         )
-        alerted = {one.rule for one in alerts_of(whole, POLICY)}
-        for rule in switched_on(POLICY):
+        alerted = {one.rule for one in find_alerts(whole, POLICY)}
+        for rule in list_enabled_rules(POLICY):
             results = assess(rule, whole, span, POLICY).result, assess(rule, part, span, POLICY).result
             assert results != ("reached", "not_reached"), story
             assert results[0] == ("reached" if rule in alerted else "not_reached"), story

@@ -7,12 +7,12 @@ from datetime import UTC
 
 import pytest
 
-from handlers.drugs.products import completed
+from handlers.drugs.products import complete_drug
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
-from handlers.reviews.clinical_alerts import alerts_of, mme_on
-from handlers.reviews.refills import with_refills
-from handlers.reviews.supply import daily_mme, supply_for_alerts
+from handlers.reviews.clinical_alerts import find_alerts, sum_daily_mme
+from handlers.reviews.refills import adjust_for_refills
+from handlers.reviews.supply import build_alert_supply, daily_mme
 from store.dispensing.drugs import Composition, Knowledge
 from store.reviews.treatments import PatientRecord
 from tests.unit.handlers.reviews.test_assessment import DRUGS, FIRST, POLICY, fill, on, used
@@ -23,20 +23,20 @@ ONLY_MME = Policy(alert_daily_mme=90)
 
 def known_as(name, *composition, like="oxy", **fields):
     drug = replace(DRUGS[like], ndc=name, composition=Composition(*composition), **fields)
-    return {"product": name, "known": Knowledge({name: completed(drug)}, {})}
+    return {"product": name, "known": Knowledge({name: complete_drug(drug)}, {})}
 
 
 OXY_10, OXY_5 = known_as("oxy10", "oxycodone", "10 mg", "tablet"), known_as("oxy5", "oxycodone", "5 mg", "tablet")
 
 
 def result(rule, supplies):
-    assessed = assess(rule, with_refills(supplies), Span(FIRST, on(2000)), POLICY)
-    assert (assessed.result == "reached") == any(alert.rule == rule for alert in alerts_of(supplies, POLICY))
+    assessed = assess(rule, adjust_for_refills(supplies), Span(FIRST, on(2000)), POLICY)
+    assert (assessed.result == "reached") == any(alert.rule == rule for alert in find_alerts(supplies, POLICY))
     return assessed.result, assessed.highest
 
 
 def doses(supplies, *days):
-    return [mme_on(with_refills(supplies), on(day)) for day in days]
+    return [sum_daily_mme(adjust_for_refills(supplies), on(day)) for day in days]
 
 
 def chain(prescribers, *, days, early):
@@ -89,7 +89,7 @@ def test_a_second_strength_does_not_take_the_place_of_a_refill():
     ],
 )
 def test_handovers_add_up_once_they_have_saved_a_quarter(prescribers, days, first_day):
-    assert alerts_of(chain(prescribers, days=days, early=3), ONLY_MME)[0].raised_on == on(first_day)
+    assert find_alerts(chain(prescribers, days=days, early=3), ONLY_MME)[0].raised_on == on(first_day)
 
 
 def test_changing_the_strength_back_and_forth_is_no_taper():
@@ -117,7 +117,7 @@ def test_saved_days_do_not_add_to_the_fill_after_a_short_bridge():
 
 
 def test_a_fill_says_how_early_it_was_and_what_is_saved_up():
-    placed = with_refills(chain("AAAAAB", days=30, early=2))
+    placed = adjust_for_refills(chain("AAAAAB", days=30, early=2))
     assert [(supply.days_early, supply.days_saved) for supply in placed] == [
         (None, None),
         (2, 2),
@@ -137,7 +137,7 @@ def test_ordinary_years_count_the_newest_dose_or_the_one_before_on_every_day():
             quantity = chance.choice((30, 45, 60, 80)) if chance.random() < 0.1 else quantity
             story.append((day, quantity, chance.choice("BC") if chance.random() < 0.1 else "A"))
             day += chance.randint(28, 30)
-        placed = with_refills(fill(day, quantity=quantity, by=by) for day, quantity, by in story)
+        placed = adjust_for_refills(fill(day, quantity=quantity, by=by) for day, quantity, by in story)
         counted = by_days(placed)
         for (_, before, _), (first, dose, _), (stop, _, _) in zip(story, story[1:], story[2:], strict=False):
             assert all(counted[day] in (dose, max(dose, before)) for day in range(first, stop)), story
@@ -166,10 +166,10 @@ def test_any_story_agrees_with_a_count_by_days():
                 "by": chance.choice("AAB"),
             }
             supplies.append(fill(day, **facts, **chance.choice(({}, {}, OXY_10))))
-        placed = with_refills(supplies)
+        placed = adjust_for_refills(supplies)
         counted = by_days(placed)
         assert result(MME, supplies)[1] == max(counted.values())
-        assert with_refills(placed) == with_refills(supplies[::-1]) == placed
+        assert adjust_for_refills(placed) == adjust_for_refills(supplies[::-1]) == placed
         for supply in placed:
             first = (supply.received_on - FIRST).days
             assert supply.is_repeat or all(counted[day] for day in range(first, first + supply.days_supply))
@@ -186,7 +186,7 @@ def test_any_story_agrees_with_a_count_by_days():
 )
 def test_a_threshold_that_needs_both_records_of_a_fill_cannot_be_told(again):
     supplies = [fill(0, number="1"), fill(number="1", **again), fill(30)]
-    first, second, _ = placed = with_refills(supplies)
+    first, second, _ = placed = adjust_for_refills(supplies)
     assert (first.same_as, second.same_as, second.days_early) == (second.key, first.key, None)
     assert result(MME, supplies) == ("cannot_tell", 60)
     assert assess(MME, placed, Span(FIRST, on(99)), POLICY).unassessed == [first, second]
@@ -196,7 +196,7 @@ def test_a_threshold_that_needs_both_records_of_a_fill_cannot_be_told(again):
 def test_a_pair_that_changes_no_result_leaves_it_complete_at_the_higher_dose(quantity, expected):
     supplies = [fill(0, number="1", quantity=20), fill(0, number="1", quantity=quantity)]
     assert result(MME, supplies) == expected
-    assert assess(MME, with_refills(supplies), Span(FIRST, on(99)), POLICY).is_complete
+    assert assess(MME, adjust_for_refills(supplies), Span(FIRST, on(99)), POLICY).is_complete
 
 
 def test_a_pair_counts_as_one_pharmacy():
@@ -214,12 +214,12 @@ def test_the_days_that_only_the_second_record_covers_count():
 
 @pytest.mark.parametrize("other", [{"part": 1}, {"by": "B"}, {"product": "oxyER"}])
 def test_a_partial_fill_another_prescriber_or_another_drug_makes_no_pair(other):
-    assert not any(supply.same_as for supply in with_refills([fill(0, number="1"), fill(1, number="1", **other)]))
+    assert not any(supply.same_as for supply in adjust_for_refills([fill(0, number="1"), fill(1, number="1", **other)]))
 
 
 def test_a_number_that_is_reused_every_month_hides_nothing():
     monthly = [fill(30 * month, number="1") for month in range(6)]
-    assert all(supply.same_as for supply in with_refills(monthly))
+    assert all(supply.same_as for supply in adjust_for_refills(monthly))
     assert result(MME, monthly) == ("not_reached", 60)
     assert result(MME, [*monthly, fill(100, by="B")]) == ("reached", 120)
     assert result(OVERLAP, [*monthly, fill(130, "alp")]) == ("reached", 30)
@@ -266,8 +266,8 @@ def test_of_exempt_records_only_a_clinics_methadone_counts_and_only_for_the_over
     day, known = on(0).isoformat(), known_as("drug", ingredient, "10 mg", "tablet")["known"]
     record = PatientRecord(0, "", day, "D2", "1", 0, "140", 0, "", "B", day, 14, "drug", int(not marks))
     row = {"original": "{}", "marks": marks, "species": "01", "revision": 1, "received_on": day}
-    supplies = [supply for supply in (supply_for_alerts(record, row, known, UTC), fill(1, "alp")) if supply]
-    assert {alert.rule for alert in alerts_of(supplies, POLICY)} == rules
+    supplies = [supply for supply in (build_alert_supply(record, row, known, UTC), fill(1, "alp")) if supply]
+    assert {alert.rule for alert in find_alerts(supplies, POLICY)} == rules
 
 
 def test_a_diabetes_supply_counts_for_no_prescriber():

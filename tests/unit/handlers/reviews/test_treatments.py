@@ -9,12 +9,12 @@ import pytest
 
 from handlers.program.policy import Policy
 from handlers.reviews.treatments import (
-    course_of,
+    apply_reviews,
+    build_course,
     is_continuous,
     is_prolonged,
-    join,
-    reminded_on,
-    with_reviews,
+    join_courses,
+    list_reminder_due_dates,
 )
 from store.reviews.treatments import PatientRecord, Treatment, month_of
 
@@ -36,23 +36,23 @@ def record(day: int, days_supply: int = 30) -> PatientRecord:
 
 def supply(day: int, days_supply: int = 30, *, schedule: str = "II") -> Treatment:
     """The course that one such record makes alone."""
-    return course_of("P", record(day, days_supply), schedule, POLICY)
+    return build_course("P", record(day, days_supply), schedule, POLICY)
 
 
 def due_on(course: Treatment, *reviewed: int) -> str | None:
     """When the next review is due after reviews on these days."""
-    return with_reviews(course, [on(day) for day in reviewed], POLICY).due_on
+    return apply_reviews(course, [on(day) for day in reviewed], POLICY).due_on
 
 
 @pytest.mark.parametrize(("filled", "courses"), [(59, 1), (60, 1), (61, 2)])
 def test_rule_54_a_gap_of_more_than_30_days_ends_a_treatment(filled: int, courses: int) -> None:
     """A supply of 30 days from day 0 lasts to day 29. Day 60 comes after 30 days without supply, so it still follows."""
-    assert len(join([supply(0), supply(filled)])) == courses
+    assert len(join_courses([supply(0), supply(filled)])) == courses
 
 
 def test_rule_54_a_longer_supply_covers_a_shorter_one() -> None:
     """The gap counts from the last day that any supply covers, not from the last record."""
-    (one,) = join([supply(0, 90), supply(10, 5), supply(119)])
+    (one,) = join_courses([supply(0, 90), supply(10, 5), supply(119)])
     assert (one.began_on, one.records, one.supply_ends_on, one.ends_on) == (on(0), 3, on(148), on(179))
 
 
@@ -69,7 +69,7 @@ def test_rule_54_a_longer_supply_covers_a_shorter_one() -> None:
 )
 def test_rule_54_continuous_and_prolonged(supplies: list[Treatment], continuous: bool, prolonged: bool) -> None:
     """A course is continuous once a record follows another, and prolonged once its supplies span more than 90 days."""
-    (one,) = join(supplies)
+    (one,) = join_courses(supplies)
     assert (is_continuous(one), is_prolonged(one, POLICY)) == (continuous, prolonged)
 
 
@@ -78,13 +78,13 @@ def test_rule_54_continuous_and_prolonged(supplies: list[Treatment], continuous:
 )
 def test_rules_52_53_schedule_v_alone_is_reviewed_once_a_year(schedules: str, days: int) -> None:
     """Any record of Schedule II–IV in the course makes it 90 days (rules 52, 53)."""
-    (one,) = join(supply(n * 200, 190, schedule=name) for n, name in enumerate(schedules.split()))
+    (one,) = join_courses(supply(n * 200, 190, schedule=name) for n, name in enumerate(schedules.split()))
     assert due_on(one) == on(days)
 
 
 def test_rule_55_the_next_review_is_due_after_the_last() -> None:
     """The last review counts, if it was made after the window before the first prescription opened."""
-    (one,) = join([supply(0), supply(30), supply(60), supply(90)])
+    (one,) = join_courses([supply(0), supply(30), supply(60), supply(90)])
     assert due_on(one) == due_on(one, -2) == on(90)
     assert due_on(one, -2, -1) == on(89)
     assert due_on(one, -1, 0, 40, 20) == on(130)
@@ -92,7 +92,7 @@ def test_rule_55_the_next_review_is_due_after_the_last() -> None:
 
 def test_rule_54_a_treatment_that_ends_before_raises_no_duty() -> None:
     """Two records of ten days end, with the gap, long before the first reminder."""
-    (one,) = join([supply(0, 10), supply(10, 10)])
+    (one,) = join_courses([supply(0, 10), supply(10, 10)])
     assert is_continuous(one)
     assert due_on(one) is None
 
@@ -104,7 +104,7 @@ def test_rule_54_a_treatment_that_ends_before_raises_no_duty() -> None:
 )  # fmt: skip
 def test_rule_55_when_a_reminder_is_sent(days_left: int, is_reminded: bool) -> None:
     """14, 7 and 1 days before, on the day, and weekly while overdue."""
-    assert (FIRST + timedelta(days=days_left) in reminded_on(FIRST, POLICY)) is is_reminded
+    assert (FIRST + timedelta(days=days_left) in list_reminder_due_dates(FIRST, POLICY)) is is_reminded
 
 
 @pytest.mark.parametrize(
@@ -119,22 +119,22 @@ def test_rule_55_when_a_reminder_is_sent(days_left: int, is_reminded: bool) -> N
 )
 def test_rule_51_a_review_in_the_window_before(days_supply: int, reviewed: list[int], missed: bool) -> None:
     """More than a 72-hour supply needs a review on the date written or the day before."""
-    course = with_reviews(supply(0, days_supply), [on(day) for day in reviewed], POLICY)
+    course = apply_reviews(supply(0, days_supply), [on(day) for day in reviewed], POLICY)
     assert course.missed == (on(0) if missed else "")
 
 
 def test_rule_107_refills_of_one_prescription_miss_one_review() -> None:
-    fills = [course_of("P", record(day)._replace(written_on=on(0)), "IV", POLICY) for day in (0, 30, 60)]
-    (course,) = join(fills)
-    assert with_reviews(course, [], POLICY).missed == on(0)
+    fills = [build_course("P", record(day)._replace(written_on=on(0)), "IV", POLICY) for day in (0, 30, 60)]
+    (course,) = join_courses(fills)
+    assert apply_reviews(course, [], POLICY).missed == on(0)
 
 
 def test_rule_54_records_can_be_added_in_any_order() -> None:
     """Records that are added one by one, in any order, make the courses that they make together."""
     supplies = [supply(day, days) for day, days in ((0, 10), (15, 30), (100, 30), (120, 5), (300, 90))]
-    together = join(supplies)
+    together = join_courses(supplies)
     for order in permutations(supplies):
         courses: list[Treatment] = []
         for one in order:
-            courses = join([*courses, one])
+            courses = join_courses([*courses, one])
         assert courses == together

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 from datetime import date
 
-from handlers.patients.lookup import key_of
+from handlers.patients.lookup import derive_patient_key
 from messages.patient import IdentifyingFacts, NamedPatient
 from messages.review import ReviewRequested
 from store.contract import Transaction
@@ -47,7 +47,7 @@ async def test_rule_60_the_use_of_a_patients_record_is_told_under_the_patients_k
     facts = IdentifyingFacts(
         last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1), gender="F", zip="06103"
     )
-    key = key_of(NamedPatient(facts=facts))
+    key = derive_patient_key(NamedPatient(facts=facts))
     await open_account(bench.store, "DR-1")
     asked = ReviewRequested(requester="DR-1", patient=NamedPatient(facts=facts))
     by_id = asked.model_copy(update={"patient": NamedPatient(patient_id=key)})

@@ -29,7 +29,7 @@ from workers.portal.forms import Form
 from workers.portal.pages.dispensers.dispenser_request import read_registration_request
 from workers.portal.request_context import Visit
 from workers.portal.routing import page
-from workers.portal.text_input import addresses_in
+from workers.portal.text_input import parse_addresses
 
 _BACK: Final = ("Pharmacies", "/admin/pharmacies")
 _STATES: Final = {"all": "All", "late": "Late", "errors": "With open errors"}
@@ -59,7 +59,7 @@ class _Addresses(Text):
 
     def read(self, posted: Posted) -> list[str] | None:
         """Return the addresses."""
-        addresses = addresses_in(posted.get(self.name))
+        addresses = parse_addresses(posted.get(self.name))
         if len(addresses) > FURTHER_CONTACTS_MAX:
             raise Mistake(f"Enter at most {FURTHER_CONTACTS_MAX} further contacts.")
         for address in addresses:

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from messages.lists.figures import ListedFigures
 from workers.portal.request_context import Visit
 from workers.portal.routing import page
-from workers.portal.trends import figure_text, trend_of
+from workers.portal.trends import build_trend, figure_text
 
 
 @page("/admin/figures", "administer")
@@ -16,7 +16,7 @@ async def figures(visit: Visit) -> Response:
     """Show each measure as a chart and in a table, and when each quarter was computed."""
     listed = await visit.read_one("figures", ListedFigures)
     has_figures = any(quarter.all for quarter in listed.quarters)
-    trends = [trend_of(measure, listed.quarters) for measure in listed.measures] if has_figures else []
+    trends = [build_trend(measure, listed.quarters) for measure in listed.measures] if has_figures else []
     return visit.render("figures.html", "Figures", listed=listed, trends=trends, figure_text=figure_text)
 
 

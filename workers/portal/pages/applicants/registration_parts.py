@@ -20,7 +20,7 @@ from workers.portal.form_data import Posted
 from workers.portal.forms import Form
 from workers.portal.request_context import Visit
 from workers.portal.specialties import SPECIALTY
-from workers.portal.text_input import addresses_in
+from workers.portal.text_input import parse_addresses
 
 log = structlog.get_logger("pmp.portal")
 
@@ -74,7 +74,7 @@ class Addresses(Text):
 
     def read(self, posted: Posted) -> list[str] | None:
         """Return the addresses. Commas, semicolons or spaces may separate them, and each may have a name."""
-        return addresses_in(posted.get(self.name)) or None
+        return parse_addresses(posted.get(self.name)) or None
 
 
 _NO_SUPERVISOR: Final = (
