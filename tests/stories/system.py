@@ -28,6 +28,7 @@ from tests.helpers.site import Site, until
 from tests.stories.mails import ReadMail, opened
 from tests.stories.portal import Portal
 from workers import bootstrap, factory
+from workers.broker.topology import FILES
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.infrastructure.process import Watchdog
@@ -38,6 +39,7 @@ from workers.relay.publish import OutboxPublisher
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
+from workers.startup.consumers import RECORDS
 
 _NOON = time(12)
 _LEAVING = (
@@ -113,6 +115,9 @@ class RunningSystem:
         """Wait until the workers have noticed the new day. Until then, a submission might still be waiting in RabbitMQ."""
         midnight = self.programme.policy.day_begins(self.today)
         async with asyncio.timeout(60):
+            # A queue that has no checkpoint yet counts as processed, but its first checkpoint may be of an earlier day.
+            while not (await self.store.read(unprocessed.marks)).keys() >= {RECORDS, FILES}:
+                await asyncio.sleep(0.05)
             while not await self.store.read(lambda tx: unprocessed.is_processed_to(tx, midnight)):
                 await asyncio.sleep(0.05)
 
