@@ -1,1 +1,1 @@
-"""Run sweeps and the treatments projection."""
+"""Run the scheduled jobs (sweeps), the nightly integrity check and the treatments projection."""

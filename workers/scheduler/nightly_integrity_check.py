@@ -1,4 +1,4 @@
-"""Run `pmp prove` every night. A lease in the store decides which machine does it.
+"""Run the integrity check, `pmp prove`, every night. A lease in the store decides which machine does it.
 
 A night is done only when the check has stored its result. If it is interrupted, the lease expires and the check starts again.
 """
@@ -22,8 +22,8 @@ from store.operations import integrity_checks, sweep_runs
 
 log = structlog.get_logger("pmp.proof")
 
-_AT = time(2)
-"""Before the sweeps of the morning, when few messages arrive."""
+_START_TIME = time(2)
+"""Before the scheduled jobs of the morning, when few messages arrive."""
 _JOB: Final = "proof"
 _LEASE: Final = timedelta(minutes=5)
 """After a restart, the check waits this long. That also limits how often a process in a crash loop starts it."""
@@ -38,7 +38,7 @@ COMMAND: Final = (
 
 @dataclass(slots=True)
 class NightlyProof:
-    """Starts the proof as a process of its own. It needs minutes of computing time, and its memory is free again afterwards."""
+    """Runs the integrity check in a child process, because it needs minutes of CPU time and much memory."""
 
     store: Store
     policy: Policy
@@ -51,7 +51,7 @@ class NightlyProof:
     _attempt_ended_at: datetime | None = field(default=None, init=False)
 
     async def run_once(self) -> int:
-        """Prove the store if the last proof is older than tonight. Return 0, because there is never more to do."""
+        """Run the check if it has not run tonight. Return 0, because there is never more to do."""
         if not await self.store.read(self._is_due):
             self._retry_delay = timedelta(0)
             return 0
@@ -115,7 +115,7 @@ class NightlyProof:
     def _latest_scheduled_time(self, now: datetime) -> datetime:
         """Return the most recent 2:00 AM in the program's time zone. Shortly after midnight, that was yesterday."""
         today = self.policy.local_date(now)
-        scheduled_today = datetime.combine(today, _AT, tzinfo=self.policy.zone)
+        scheduled_today = datetime.combine(today, _START_TIME, tzinfo=self.policy.zone)
         if scheduled_today <= now:
             return scheduled_today
-        return datetime.combine(today - timedelta(days=1), _AT, tzinfo=self.policy.zone)
+        return datetime.combine(today - timedelta(days=1), _START_TIME, tzinfo=self.policy.zone)

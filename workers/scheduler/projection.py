@@ -1,9 +1,15 @@
-"""Compute treatments, missed reviews and clinical alerts from the records, a little at a time.
+"""Run the projection, which derives treatments, missed reviews and clinical alerts from the dispensation records.
 
-This module decides when and for whom to count. ``handlers/reviews/projection.py`` counts.
+A projection is a set of tables that is computed from other tables in the background. This module decides what to compute
+next, and ``handlers/reviews/projection.py`` has the business rules. The handlers that store records know about neither.
 
-Handlers of records do not know about this. Reading and counting use a snapshot that no writer waits for. Then a short transaction
-writes the result. The process can stop at any moment: a repeated step gives the same result.
+* Every processed message has a sequence number (``seq``). The projection follows these numbers with a stored cursor.
+* A late message took effect after the cursor had passed it, because it was deferred or replayed. It is read separately.
+* A stale patient is one who is flagged to be recomputed, for example because a record was revised.
+* A rebuild deletes the projection's copy of the records and reads all messages again.
+
+Reading and computing use a snapshot that no writer waits for. Then a short transaction writes the result. The process can stop
+at any moment, because a repeated step gives the same result.
 """
 
 from __future__ import annotations
@@ -40,27 +46,30 @@ from store.reviews.treatments import PatientRecord
 
 _PAGE_RECORDS = 2000  # Rows that are read or deleted at once.
 _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limits memory.
-_PATIENTS = 200  # Marked patients that are counted at once.
-_MARKS = 2000  # Patients that are marked in one transaction.
+_PATIENTS_RECOMPUTED_AT_ONCE = 200
+_PATIENTS_FLAGGED_AT_ONCE = 2000
+_LATE_MESSAGES_AT_ONCE = 50
 _NUMBER_PAIRS = 200  # Pairs of DEA number and NPI that are matched with accounts in one transaction.
-_UNREAD_ROWS = 500  # Rows of unread patients that are deleted at once. Each nearly fills a page of the database.
+_UNPROJECTED_ROWS_AT_ONCE = 500  # Each of these rows nearly fills a page of the database, so few are deleted at once.
 _PAUSE_FACTOR = 9  # While messages arrive, the search for duplicates gets a tenth of the time. Nobody waits for it.
+_PAUSE_STEP_SECONDS = 0.5  # New records must not wait for the whole pause.
 
 
 class _State(NamedTuple):
-    """The state before any work."""
+    """What the database says about the projection at the start of a step."""
 
     progress: Progress
     horizon: Horizon
-    late: Sequence[int]
-    is_any_stale: bool
+    """The newest message, and the transactions that may still commit an older one."""
+    late_seqs: Sequence[int]
+    has_stale_patients: bool
     rekeyed_seq: int | None
-    """After an upgrade: the last message whose records have their present patient keys. None if all have."""
+    """After an upgrade: the last message whose records have their current patient keys. None if all records have."""
 
 
 @dataclass(slots=True)
 class TreatmentsProjection:
-    """Updates treatments, missed reviews and clinical alerts from the records. One process at a time does this."""
+    """Updates treatments, missed reviews and clinical alerts from the records. One process at a time holds the lease for this."""
 
     store: Store
     programme: Programme
@@ -69,254 +78,293 @@ class TreatmentsProjection:
     lease_seconds: float = 15.0
     """How long other processes wait after this one has died. Work that takes longer does no harm: see ``_write``."""
     _safe_seq: int = 0
+    """Every message up to this sequence number is committed or rolled back, so the cursor may move that far."""
     _awaited: Horizon = field(default_factory=Horizon)
+    """The horizon that becomes the safe position when its transactions have ended."""
     _leased_until: datetime | None = None
     _turn: int = 0
+    """The number of writes to the projection that this process knows of. It is the version for optimistic locking."""
     _compares_at: float = 0.0
+    """The monotonic time at which the search for duplicate patients may continue."""
 
     async def run_once(self) -> int:
-        """Do a part of the work; return 0 if there is none, or if another process does it.
+        """Do one step of the work. Return 0 if there is none, or if another process does it.
 
         Raises:
-            StoreAway: nothing of the failed step is committed. Call again.
+            StoreAway: the database is unavailable, and nothing of the failed step is committed. Call again.
         """
         state = await self.store.read(_read_state)
-        self._move_safe_position(state.horizon)
-        if state.rekeyed_seq is not None:
-            return await self._rekey(state, state.rekeyed_seq)
-        progress, numbers = state.progress, build_policy_fingerprint(self.programme.policy)
-        is_behind = progress.passed_seq < self._safe_seq
-        is_rebuild = progress.rebuild_to is not None and progress.passed_seq < progress.rebuild_to
-        is_everybody_due = not is_rebuild and (progress.rebuild_to is not None or progress.numbers != numbers)
-        if not (is_behind or is_everybody_due or state.late or state.is_any_stale):
-            return await self._compare_persons(state)
-        if not await self._holds_lease():
-            return 0
-        self._turn = progress.turn
+        self._advance_safe_position(state.horizon)
+        self._turn = state.progress.turn
         try:
-            if is_rebuild and progress.passed_seq == 0:
-                await self._drop_records()
-            if is_everybody_due and progress.rebuild_to is not None:
-                await self._drop_unfounded()
-            if is_everybody_due:
-                await self._rematch_prescribers()
-                await self._mark_everybody(numbers)
-            for seq in state.late:
-                await self._read_late(seq)
-            if is_behind:
-                await self._read_on(progress, is_rebuild=is_rebuild)
-            counted = 0 if is_rebuild else await self._count_marked()
+            if state.rekeyed_seq is not None:
+                return await self._update_patient_keys(after_seq=state.rekeyed_seq)
+            return await self._project(state)
         except Conflict:  # Another process does the work.
             return 0
-        return int(is_behind) + len(state.late) + counted
 
-    async def _rekey(self, state: _State, after: int) -> int:
-        """Move some records of an earlier release to their present patient keys."""
-        if not await self._holds_lease():
+    async def begin_again(self) -> None:
+        """Start a rebuild. Existing results stay until their patients are recomputed."""
+        await self.store.write(projection_progress.begin_again)
+
+    async def is_done(self) -> bool:
+        """Return whether everything that is committed so far has been read and computed."""
+        state = await self.store.read(_read_state)
+        progress = state.progress
+        has_unread_messages = progress.passed_seq < state.horizon.seq or bool(state.late_seqs)
+        is_migrating = progress.rebuild_to is not None or state.rekeyed_seq is not None
+        if has_unread_messages or is_migrating or state.has_stale_patients:
+            return False
+        return not self._has_policy_changed(progress)
+
+    async def _project(self, state: _State) -> int:
+        """Read new and late messages, and recompute stale patients. Return how much was done."""
+        progress = state.progress
+        cursor = progress.passed_seq
+        has_new_messages = cursor < self._safe_seq
+        is_rebuilding = progress.rebuild_to is not None and cursor < progress.rebuild_to
+        has_rebuild_read_all = progress.rebuild_to is not None and not is_rebuilding
+        is_everybody_stale = has_rebuild_read_all or (not is_rebuilding and self._has_policy_changed(progress))
+        has_work = any((has_new_messages, is_everybody_stale, state.late_seqs, state.has_stale_patients))
+        if not has_work:
+            return await self._search_for_duplicate_patients(state)
+        if not await self._acquire_lease():
             return 0
-        self._turn, upto = state.progress.turn, max(self._safe_seq, after)
-        moves = await self.store.read(partial(next_moves, upto=upto))
-        is_last = moves.upto == upto and self._safe_seq > 0
-        try:
-            await self._write(partial(write_moves, moves=moves, is_last=is_last, now=self.clock()))
-        except Conflict:  # Another process does the work.
+
+        if is_rebuilding and cursor == 0:
+            await self._delete_projected_records()
+        if has_rebuild_read_all:
+            await self._delete_orphaned_missed_reviews()
+        if is_everybody_stale:
+            await self._rematch_prescribers()
+            await self._flag_all_patients()
+        for seq in state.late_seqs:
+            await self._project_late_message(seq)
+        if has_new_messages:
+            await self._project_new_messages(progress, is_rebuilding=is_rebuilding)
+        recomputed_patients = 0 if is_rebuilding else await self._recompute_stale_patients()
+        return int(has_new_messages) + len(state.late_seqs) + recomputed_patients
+
+    def _has_policy_changed(self, progress: Progress) -> bool:
+        """Return whether the stored results were computed with other thresholds than those of today's policy."""
+        stored_fingerprint = progress.numbers
+        return stored_fingerprint != build_policy_fingerprint(self.programme.policy)
+
+    async def _update_patient_keys(self, *, after_seq: int) -> int:
+        """Give some records of an earlier release the patient keys that this release computes."""
+        if not await self._acquire_lease():
             return 0
-        return int(is_last or upto > after)
+        last_seq = max(self._safe_seq, after_seq)
+        moves = await self.store.read(partial(next_moves, upto=last_seq))
+        is_last = moves.upto == last_seq and self._safe_seq > 0
+        await self._write(partial(write_moves, moves=moves, is_last=is_last, now=self.clock()))
+        return int(is_last or last_seq > after_seq)
 
     def _today(self) -> date:
         return self.programme.policy.local_date(self.clock())
 
-    async def begin_again(self) -> None:
-        """Read every record again. Existing results stay until their patients are counted."""
-        await self.store.write(projection_progress.begin_again)
-
-    async def is_done(self) -> bool:
-        """Tell whether everything committed so far is read and counted."""
-        state = await self.store.read(_read_state)
-        is_read = (
-            state.progress.passed_seq >= state.horizon.seq and not state.late and state.progress.rebuild_to is None
-        )
-        is_counted = state.rekeyed_seq is None and not state.is_any_stale
-        return is_read and is_counted and state.progress.numbers == build_policy_fingerprint(self.programme.policy)
-
-    def _move_safe_position(self, seen: Horizon) -> None:
-        """Move the safe position. It is safe to read up to a horizon when all transactions that were writing then have ended."""
-        if not self._awaited.writers & seen.writers:
+    def _advance_safe_position(self, horizon: Horizon) -> None:
+        """Advance ``_safe_seq``. It is safe to read up to a horizon when all transactions that were writing then have ended."""
+        is_still_writing = bool(self._awaited.writers & horizon.writers)
+        if not is_still_writing:
             self._safe_seq = max(self._safe_seq, self._awaited.seq)
-            self._awaited = seen
-        if not seen.writers:
-            self._safe_seq = max(self._safe_seq, seen.seq)
+            self._awaited = horizon
+        if not horizon.writers:
+            self._safe_seq = max(self._safe_seq, horizon.seq)
 
-    async def _holds_lease(self) -> bool:
+    async def _acquire_lease(self) -> bool:
+        """Take the lease, or renew it when half of it has passed. Return False if another process holds it."""
         now = self.clock()
-        if self._leased_until is None or now >= self._leased_until - timedelta(seconds=self.lease_seconds / 2):
-            until = now + timedelta(seconds=self.lease_seconds)
-            taken = await self.store.write(
-                lambda tx: projection_progress.lease(tx, leased_by=self.machine, now=now, leased_until=until)
-            )
-            self._leased_until = until if taken else None
-        return self._leased_until is not None
+        duration = timedelta(seconds=self.lease_seconds)
+        if self._leased_until is not None and now < self._leased_until - duration / 2:
+            return True
+        leased_until = now + duration
+        is_acquired = await self.store.write(
+            partial(projection_progress.lease, leased_by=self.machine, now=now, leased_until=leased_until)
+        )
+        self._leased_until = leased_until if is_acquired else None
+        return is_acquired
 
-    async def _write(self, unit: Callable[[Transaction], Awaitable[object]]) -> None:
-        """Write what was counted.
+    async def _write(self, write_results: Callable[[Transaction], Awaitable[object]]) -> None:
+        """Write results in one transaction, unless another process has written in the meantime.
 
         Raises:
-            Conflict: another process has the lease, or has written since we began to read. Our results may be old.
+            Conflict: another process has the lease, or has written since this one began to read. The results may be outdated.
         """
 
-        async def guarded(tx: Transaction) -> None:
+        async def write_if_current(tx: Transaction) -> None:
             if not await projection_progress.take_turn(tx, self._turn):
                 raise Conflict("Another process updates the treatments.")
-            await unit(tx)
+            await write_results(tx)
 
-        if not await self._holds_lease():  # This renews it. A large backlog may take longer than one lease.
+        if not await self._acquire_lease():  # This renews it. A large backlog may take longer than one lease.
             raise Conflict("Another process has the lease.")
-        await self.store.write(guarded)
+        await self.store.write(write_if_current)
         self._turn += 1
 
-    async def _read_on(self, progress: Progress, *, is_rebuild: bool) -> None:
-        backlog = await self._read(progress.passed_seq, self._safe_seq)
+    async def _project_new_messages(self, progress: Progress, *, is_rebuilding: bool) -> None:
+        """Project the messages after the cursor, and then move the cursor."""
+        cursor = progress.passed_seq
+        was_interrupted = progress.begun_seq > cursor
+        backlog = await self._read_backlog(cursor, self._safe_seq)
         if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
             await self._write(partial(projection_progress.begin_to, upto=backlog.upto))
-        await self._apply(backlog, is_rebuild=is_rebuild, may_exist=progress.begun_seq > progress.passed_seq)
-        await self._drop_unread(progress.passed_seq, backlog)
-        await self._write(lambda tx: projection_progress.pass_to(tx, backlog.upto, late=backlog.late))
+        await self._apply_backlog(backlog, is_rebuilding=is_rebuilding, may_exist=was_interrupted)
+        await self._delete_unprojected_rows(cursor, backlog)
+        await self._write(partial(projection_progress.pass_to, upto=backlog.upto, late=backlog.late))
 
-    async def _read_late(self, seq: int) -> None:
-        backlog = await self._read(seq - 1, seq)
-        await self._apply(backlog, is_rebuild=False, may_exist=True)
-        await self._drop_unread(seq - 1, backlog)
+    async def _project_late_message(self, seq: int) -> None:
+        backlog = await self._read_backlog(seq - 1, seq)
+        await self._apply_backlog(backlog, is_rebuilding=False, may_exist=True)
+        await self._delete_unprojected_rows(seq - 1, backlog)
         await self._write(lambda tx: projection_progress.forget_late(tx, seq))
 
-    async def _read(self, after: int, upto: int) -> Backlog:
-        """Read whole messages, one span at a time."""
-        backlog, start = Backlog(after), Position(after + 1)
-        while backlog.upto < upto:
-            span = await self.store.read(partial(spans.next_span, start=start, upto=upto, limit=_PAGE_RECORDS))
+    async def _read_backlog(self, after_seq: int, last_seq: int) -> Backlog:
+        """Read the records and reviews of whole messages. A span is one page of them, and may end inside a large file."""
+        backlog = Backlog(after_seq)
+        position = Position(after_seq + 1)
+        while backlog.upto < last_seq:
+            span = await self.store.read(partial(spans.next_span, start=position, upto=last_seq, limit=_PAGE_RECORDS))
             backlog.add(await self.store.read(partial(projection_progress.page_of, span=span)))
-            start = span.end
+            position = span.end
             if len(backlog) >= _BACKLOG_MAX:  # Only finish the message that is begun.
-                upto = span.upto if start == Position(start.seq) else start.seq
+                is_between_messages = position == Position(position.seq)
+                last_seq = span.upto if is_between_messages else position.seq
         return backlog
 
-    async def _drop_unread(self, after: int, backlog: Backlog) -> None:
-        """Delete most unread patients of a large backlog that is applied. The transaction that passes it deletes the rest."""
-        if len(backlog) <= _UNREAD_ROWS:
-            return
-        found = await self.store.read(partial(unprojected_patients.inner_rows, after=after, upto=backlog.upto))
-        late = set(backlog.late)  # These may have taken effect since they were read.
-        rows = [(seq, sound) for seq, sound in found if seq not in late]
-        for start in range(_UNREAD_ROWS, len(rows), _UNREAD_ROWS):
-            await self._write(partial(unprojected_patients.drop_rows, rows=rows[start : start + _UNREAD_ROWS]))
+    async def _delete_unprojected_rows(self, after_seq: int, backlog: Backlog) -> None:
+        """Delete the rows that let a search find the patients of a large backlog while it awaited projection.
 
-    async def _apply(self, backlog: Backlog, *, is_rebuild: bool, may_exist: bool) -> None:
-        """Apply what was read. A rebuild only stores the records. Their patients are counted when all records are there."""
+        The first page is left to the transaction that moves the cursor, which deletes whatever remains.
+        """
+        page_size = _UNPROJECTED_ROWS_AT_ONCE
+        if len(backlog) <= page_size:
+            return
+        all_rows = await self.store.read(partial(unprojected_patients.inner_rows, after=after_seq, upto=backlog.upto))
+        late_seqs = set(backlog.late)  # These may have taken effect since they were read.
+        rows = [(seq, name_sound) for seq, name_sound in all_rows if seq not in late_seqs]
+        for start in range(page_size, len(rows), page_size):
+            await self._write(partial(unprojected_patients.drop_rows, rows=rows[start : start + page_size]))
+
+    async def _apply_backlog(self, backlog: Backlog, *, is_rebuilding: bool, may_exist: bool) -> None:
+        """Write what was read. ``may_exist`` means that an earlier attempt may have stored some of these records.
+
+        A rebuild only stores the records. Their patients are recomputed when all records are there.
+        """
         await self._add_number_pairs(backlog)
-        for written in backlog.identities():
-            await self._write(partial(identities.add, found=written))
-        for records, found in backlog.new():
-            if is_rebuild:
+        for name_variants in backlog.identities():
+            await self._write(partial(identities.add, found=name_variants))
+        for records, reviews in backlog.new():
+            if is_rebuilding:
                 await self._write(partial(treatments.add_records, records=records))
             else:
-                await self._add(records, found, may_exist=may_exist)
-        for changed in backlog.changed():
-            await self._write(partial(write_changed, changed=changed))
+                await self._add_new_records(records, reviews, may_exist=may_exist)
+        for changed_records in backlog.changed():
+            await self._write(partial(write_changed, changed=changed_records))
 
     async def _add_number_pairs(self, backlog: Backlog) -> None:
         """Store the prescribers' numbers that are new, so that the records are counted for the right accounts."""
         pairs = backlog.list_number_pairs()
         if not pairs:
             return
-        unseen = await self.store.read(partial(prescriber_numbers.find_unseen, pairs=pairs))
-        for start in range(0, len(unseen), _NUMBER_PAIRS):
-            await self._write(partial(prescriber_numbers.add_pairs, pairs=unseen[start : start + _NUMBER_PAIRS]))
+        new_pairs = await self.store.read(partial(prescriber_numbers.find_unseen, pairs=pairs))
+        for start in range(0, len(new_pairs), _NUMBER_PAIRS):
+            await self._write(partial(prescriber_numbers.add_pairs, pairs=new_pairs[start : start + _NUMBER_PAIRS]))
 
     async def _rematch_prescribers(self) -> None:
-        """Match all stored numbers with accounts again, before every patient is counted."""
+        """Match all stored prescriber numbers with accounts again, before every patient is recomputed."""
         after = ("", "")
         while pairs := await self.store.read(partial(prescriber_numbers.list_pairs, after=after, limit=_NUMBER_PAIRS)):
             await self._write(partial(prescriber_numbers.rematch_page, after=after, limit=_NUMBER_PAIRS))
             after = pairs[-1]
 
-    async def _add(self, records: Sequence[PatientRecord], found: Sequence[Review], *, may_exist: bool) -> None:
-        counted = await self.store.read(lambda tx: count_new(tx, records, found, self.programme.policy))
-        await self._write(lambda tx: write_new(tx, records, found, counted, today=self._today(), may_exist=may_exist))
+    async def _add_new_records(
+        self, records: Sequence[PatientRecord], reviews: Sequence[Review], *, may_exist: bool
+    ) -> None:
+        results = await self.store.read(lambda tx: count_new(tx, records, reviews, self.programme.policy))
+        await self._write(lambda tx: write_new(tx, records, reviews, results, today=self._today(), may_exist=may_exist))
 
-    async def _compare_persons(self, state: _State) -> int:
-        """Look for persons who may be one, when there is nothing else to do. Return 0 if everybody was compared."""
-        begun = time.monotonic()
-        if begun < self._compares_at:
-            await asyncio.sleep(min(self._compares_at - begun, 0.5))  # new records must not wait for the whole pause
+    async def _search_for_duplicate_patients(self, state: _State) -> int:
+        """Look for possible patient matches, when there is nothing else to do. Return 0 if everybody was compared."""
+        started_at = time.monotonic()
+        if started_at < self._compares_at:
+            await asyncio.sleep(min(self._compares_at - started_at, _PAUSE_STEP_SECONDS))
             return 1
-        result = await self.store.read(compare_new)
-        if not result.is_any_new:
+        comparison = await self.store.read(compare_new)
+        if not comparison.is_any_new:
             return 0
-        self._turn = state.progress.turn
-        try:
-            for unit in plan_writes(result, now=self.clock()):
-                await self._write(unit)
-        except Conflict:  # Another process does the work.
-            return 0
-        if (await self.store.read(projection_progress.horizon)).seq > state.horizon.seq:
-            self._compares_at = time.monotonic() + (time.monotonic() - begun) * _PAUSE_FACTOR
+        for write_results in plan_writes(comparison, now=self.clock()):
+            await self._write(write_results)
+
+        horizon = await self.store.read(projection_progress.horizon)
+        are_messages_arriving = horizon.seq > state.horizon.seq
+        if are_messages_arriving:
+            ended_at = time.monotonic()
+            self._compares_at = ended_at + (ended_at - started_at) * _PAUSE_FACTOR
         return 1
 
-    async def _mark_everybody(self, numbers: str) -> None:
-        """Mark all patients, some at a time. The policy's numbers come last, so that a process that dies begins again."""
-        keys = [""]
-        while keys := await self.store.read(partial(treatments.next_patients, month=None, after=keys[-1], most=_MARKS)):
+    async def _flag_all_patients(self) -> None:
+        """Flag all patients as stale. The policy's fingerprint is stored last, so that the work restarts after a crash."""
+        page_size = _PATIENTS_FLAGGED_AT_ONCE
+        after = ""
+        while keys := await self.store.read(partial(treatments.next_patients, month=None, after=after, most=page_size)):
             await self._write(partial(treatments.mark, patient_keys=keys))
-        async for _, page in self._month_pages(_MARKS):
-            if untreated := [key for key, is_treated in page.items() if not is_treated]:
-                await self._write(partial(treatments.mark, patient_keys=untreated))
-        await self._write(partial(_finish, numbers=numbers))
+            after = keys[-1]
+        # The loop above found only the patients who have treatments.
+        async for _month, has_treatments_by_patient in self._list_patients_by_month(page_size):
+            keys = [key for key, has_treatments in has_treatments_by_patient.items() if not has_treatments]
+            if keys:
+                await self._write(partial(treatments.mark, patient_keys=keys))
+        policy_fingerprint = build_policy_fingerprint(self.programme.policy)
+        await self._write(partial(_finish_flagging, policy_fingerprint=policy_fingerprint))
 
-    async def _drop_records(self) -> None:
-        """Delete the records of before the rebuild."""
-        async for month, page in self._month_pages(_PAGE_RECORDS):
-            await self._write(partial(treatments.drop_page, month=month, patient_keys=list(page)))
+    async def _delete_projected_records(self) -> None:
+        """Delete the projection's copy of the records, at the start of a rebuild."""
+        async for month, patients in self._list_patients_by_month(_PAGE_RECORDS):
+            await self._write(partial(treatments.drop_page, month=month, patient_keys=list(patients)))
 
-    async def _month_pages(self, limit: int) -> AsyncIterator[tuple[int, dict[str, bool]]]:
-        """Yield a month and the patients of its next records, for all records."""
+    async def _list_patients_by_month(self, limit: int) -> AsyncIterator[tuple[int, dict[str, bool]]]:
+        """Page through all projected records. Yield a month, and for each patient key whether the patient has treatments."""
         for month in await self.store.read(treatments.months):
             after = ""
             while page := await self.store.read(partial(treatments.month_page, month=month, after=after, limit=limit)):
                 yield month, page
                 after = next(reversed(page))
 
-    async def _drop_unfounded(self) -> None:
-        """Delete missed reviews that have no course."""
+    async def _delete_orphaned_missed_reviews(self) -> None:
+        """Delete the missed reviews that no course of treatment lists any longer."""
         after = ("", "", "")
         while page := await self.store.read(partial(treatments.missed_page, after=after, limit=_PAGE_RECORDS)):
-            if unfounded := [missed for missed, is_founded in page.items() if not is_founded]:
-                await self._write(partial(treatments.drop_missed, missed=unfounded))
+            orphans = [missed_review for missed_review, has_course in page.items() if not has_course]
+            if orphans:
+                await self._write(partial(treatments.drop_missed, missed=orphans))
             after = next(reversed(page))
 
-    async def _count_marked(self) -> int:
-        """Count some marked patients; return how many."""
-        marks = await self.store.read(partial(treatments.stale, most=_PATIENTS))
-        if not marks:
+    async def _recompute_stale_patients(self) -> int:
+        """Recompute some stale patients, and return how many."""
+        flags = await self.store.read(partial(treatments.stale, most=_PATIENTS_RECOMPUTED_AT_ONCE))
+        if not flags:
             return 0
-        counted = await self.store.read(lambda tx: recount_marked_patients(tx, marks, self.programme.policy))
+        results = await self.store.read(lambda tx: recount_marked_patients(tx, flags, self.programme.policy))
 
-        async def unit(tx: Transaction) -> None:
-            await treatments.unmark(tx, marks)
-            await write(tx, counted, today=self._today())
+        async def write_results(tx: Transaction) -> None:
+            await treatments.unmark(tx, flags)
+            await write(tx, results, today=self._today())
 
-        await self._write(unit)
-        return len(marks)
+        await self._write(write_results)
+        return len(flags)
 
 
-async def _finish(tx: Transaction, numbers: str) -> None:
+async def _finish_flagging(tx: Transaction, policy_fingerprint: str) -> None:
     await projection_progress.finish_rebuild(tx)
-    await treatments.count_by(tx, numbers)
+    await treatments.count_by(tx, policy_fingerprint)
 
 
 async def _read_state(tx: Transaction) -> _State:
     return _State(
-        await projection_progress.progress(tx),
-        await projection_progress.horizon(tx),
-        await projection_progress.late(tx, most=50),
-        await treatments.is_any_stale(tx),
-        await rekeying.passed(tx),
+        progress=await projection_progress.progress(tx),
+        horizon=await projection_progress.horizon(tx),
+        late_seqs=await projection_progress.late(tx, most=_LATE_MESSAGES_AT_ONCE),
+        has_stale_patients=await treatments.is_any_stale(tx),
+        rekeyed_seq=await rekeying.passed(tx),
     )

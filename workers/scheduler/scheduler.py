@@ -1,7 +1,11 @@
-"""Run each sweep when it is due, also after downtime. A sweep reads outside the write lock and writes in short steps.
+"""Run each sweep when it is due, also after downtime.
 
-A run counts when its last step is committed. Until then any machine may run it too: the outbox drops the e-mails that it has,
-and each change checks that it is still due. So a crash leaves no claim that somebody must wait for.
+A sweep is a scheduled job. A ``Sweep`` runs daily and an ``IntervalSweep`` every few minutes; both put notifications (emails
+and events) into the outbox. A ``ChoreSweep`` deletes old rows once a day.
+
+A sweep reads outside the write transaction, and its results are written in short steps. A run counts as done when its last step
+is committed. Until then any machine may run it too, because the outbox drops duplicate emails, and each change checks that it
+is still due. So a crash leaves no lock that somebody must wait for.
 """
 
 from __future__ import annotations
@@ -31,7 +35,8 @@ from workers.scheduler.steps import Step, steps_of
 
 log = structlog.get_logger("pmp.scheduler")
 
-_CLOCKS_DIFFER_AT_MOST = timedelta(minutes=10)
+_CLOCK_SKEW_MAX = timedelta(minutes=10)
+"""A stored run that lies further in the future was made by a machine with a wrong clock, and does not count."""
 _POLL_SECONDS = 20.0
 
 
@@ -39,7 +44,7 @@ class _DryRunEnded(Exception):
     """Ends a dry run, so that the store rolls back."""
 
 
-class _RanMeanwhile(Exception):
+class _CompletedElsewhere(Exception):
     """Another machine has completed the run, so the store rolls this step back."""
 
 
@@ -52,13 +57,14 @@ class Scheduler:
     clock: Callable[[], datetime]
     machine: str
     woken: Callable[[], None] = lambda: None
+    """Is called after a run, to wake the relay that sends the outbox."""
     paused: Callable[[], Collection[str]] = frozenset
-    """Return the parts that an operator has paused."""
+    """Returns the names of the components that an operator has paused."""
     is_clock_wrong: Callable[[], Awaitable[bool]] | None = None
-    """While this is true, ``run`` starts no sweep: nothing undoes one that ran too early."""
+    """While this is true, ``run`` starts no sweep, because nothing undoes one that ran too early."""
     _failures: Failures = field(init=False)
     _unfinished: dict[str, date] = field(default_factory=dict)
-    """Sweeps of chores that this process has begun but not finished, and their day."""
+    """The cleanup sweeps that this process has begun but not finished, with the date of each run."""
 
     def __post_init__(self) -> None:
         self._failures = Failures(self.store, self.clock, self.machine)
@@ -78,241 +84,278 @@ class Scheduler:
     async def run_due(self, stopping: asyncio.Event | None = None, *, waits_for_reports: bool = True) -> list[str]:
         """Run every due sweep that has not run yet. Return their names.
 
-        Daily sweeps run in the order of their hours. So after a late start each finds the same state as in time.
+        Daily sweeps run in the order of their scheduled times. So after a late start, each finds the same state as usual.
+        With ``waits_for_reports``, a sweep about missing submissions waits until the received ones are processed.
         """
-        ran = await self._run_intervals()
-        here = self.clock().astimezone(self.programme.policy.zone)
-        due = [one for one in sweeps().values() if not isinstance(one, IntervalSweep) and one.at <= here.time()]
-        for sweep in sorted(due, key=lambda one: one.at):
-            if stopping is not None and stopping.is_set():  # the last one may be cut off, and the next relies on it
+        completed = await self._run_interval_sweeps()
+        local_now = self.clock().astimezone(self.programme.policy.zone)
+        daily_sweeps = [sweep for sweep in sweeps().values() if not isinstance(sweep, IntervalSweep)]
+        for sweep in sorted(daily_sweeps, key=lambda sweep: sweep.at):
+            if sweep.at > local_now.time():
                 break
-            if waits_for_reports and await self._waits_for_reports(sweep, here):
+            # The previous sweep may have been cut off, and this one may rely on its results.
+            if stopping is not None and stopping.is_set():
+                break
+            if waits_for_reports and await self._must_wait_for_submissions(sweep, local_now):
                 continue
-            if await self._tried(sweep, lambda: self.run_sweep(sweep, here.date(), stopping)) is not None:  # noqa: B023 - awaited at once
-                ran.append(sweep.name)
-        return ran
-
-    async def _waits_for_reports(self, sweep: Sweep | ChoreSweep, here: datetime) -> bool:
-        """Tell whether the sweep could blame a pharmacy for a report that waits in our own queues (rule 42)."""
-        if not (isinstance(sweep, Sweep) and sweep.waits_for_reports):
-            return False
-        due_at = datetime.combine(here.date(), sweep.at, tzinfo=here.tzinfo)
-        return not await self.store.read(lambda tx: unprocessed.is_processed_to(tx, due_at, self.clock()))
-
-    async def _run_intervals(self) -> list[str]:
-        """Run every interval sweep that has not run in the present interval."""
-        return [
-            sweep.name
-            for sweep in sweeps().values()
-            if isinstance(sweep, IntervalSweep)
-            and await self._tried(sweep, lambda: self._run_interval(sweep)) is not None  # noqa: B023 - awaited at once
-        ]
-
-    async def _tried(self, sweep: AnySweep, run: Callable[[], Awaitable[int | None]]) -> int | None:
-        """Run a sweep unless it is paused. If it fails, pause it longer each time and let the others run."""
-        part = _part(sweep)
-        if self._failures.is_paused(part) or sweep.name in self.paused():
-            return None
-        try:
-            ran = await run()
-        except Exception as error:  # a bug in one sweep must not end the others
-            if _stops_all(error):
-                raise
-            await self._failures.record(part, error)
-            return None
-        if ran is not None:
-            self._failures.reset(part)
-        return ran
+            if await self._try_sweep(sweep, partial(self.run_sweep, sweep, local_now.date(), stopping)):
+                completed.append(sweep.name)
+        return completed
 
     async def run_sweep(self, sweep: AnySweep, on: date, stopping: asyncio.Event | None = None) -> int | None:
-        """Run a sweep for a date. Return the number of notices, or of rows for a cleanup.
+        """Run a sweep for a date. Return the number of notifications, or of deleted rows for a cleanup.
 
-        Return None if it has already run for that date. An interval sweep always runs. It covers all that became due by the end
-        of that day and has no notice yet.
+        Return None if it has already run for that date. An interval sweep always runs. It covers everything that became due by
+        the end of that day and has no notification yet.
         """
         stopping = stopping or asyncio.Event()
         with long_reads():
             match sweep:
                 case Sweep():
-                    written = await self._run_daily(sweep, on, stopping)
+                    count = await self._run_daily_sweep(sweep, on, stopping)
                 case IntervalSweep():
-                    written = 0
-                    async for step in self._steps(sweep, on, self._by(on)):
-                        written += await self.store.write(partial(self._stage, sweep=sweep, on=on, step=step))
+                    count = 0
+                    async for step in self._plan_steps(sweep, on, self._end_of_day_or_now(on)):
+                        count += await self.store.write(partial(self._write_step, sweep=sweep, on=on, step=step))
                 case ChoreSweep():
-                    written = await self._run_chores(sweep, on, stopping)
+                    count = await self._run_cleanup_sweep(sweep, on, stopping)
                 case _:
                     assert_never(sweep)
-        if written is not None:
-            log.info("sweep_ran", sweep=sweep.name, on=on.isoformat(), notices=written)
+        if count is not None:
+            log.info("sweep_ran", sweep=sweep.name, on=on.isoformat(), notices=count)
             self.woken()
-        return written
+        return count
 
     async def rehearse_sweep(self, sweep: AnySweep, on: date) -> Counter[str]:
-        """Count the notices that a run would write. Each step is real, but rolled back."""
-        found: Counter[str] = Counter()
+        """Make a dry run, and count the notifications by name. Each step is really executed, and then rolled back."""
+        counts: Counter[str] = Counter()
         if isinstance(sweep, ChoreSweep):
-            return found
+            return counts
 
-        async def unit(tx: Transaction, step: Step) -> None:
+        async def count_and_roll_back(tx: Transaction, step: Step) -> None:
             context = Context(tx=tx, programme=self.programme, now=step.now)
-            async for page in pages_of(replace(sweep, notices=step.apply), context):
-                found.update(one.name for one in page)
+            async for notifications in pages_of(replace(sweep, notices=step.apply), context):
+                counts.update(notification.name for notification in notifications)
             raise _DryRunEnded
 
         with long_reads():
-            async for step in self._steps(sweep, on, self._by(on)):
+            async for step in self._plan_steps(sweep, on, self._end_of_day_or_now(on)):
+                run_transaction = self.store.write if step.changes else self.store.read
                 with suppress(_DryRunEnded):
-                    await (self.store.write if step.changes else self.store.read)(partial(unit, step=step))
-        return found
+                    await run_transaction(partial(count_and_roll_back, step=step))
+        return counts
 
-    def _steps(self, sweep: Sweep | IntervalSweep, on: date, by: datetime) -> AsyncIterator[Step]:
-        """Return the steps of a sweep. A daily one has the beginning of its day as the time, also if it runs later."""
-        now = by if isinstance(sweep, IntervalSweep) else self.programme.policy.day_begins(on)
+    async def _must_wait_for_submissions(self, sweep: Sweep | ChoreSweep, local_now: datetime) -> bool:
+        """Return whether the sweep could blame a pharmacy for a submission that waits in our own queues (rule 42)."""
+        if not (isinstance(sweep, Sweep) and sweep.waits_for_reports):
+            return False
+        due_at = datetime.combine(local_now.date(), sweep.at, tzinfo=local_now.tzinfo)
+        return not await self.store.read(lambda tx: unprocessed.is_processed_to(tx, due_at, self.clock()))
+
+    async def _run_interval_sweeps(self) -> list[str]:
+        """Run every interval sweep that has not run in the current interval. Return their names."""
+        completed = []
+        for sweep in sweeps().values():
+            if not isinstance(sweep, IntervalSweep):
+                continue
+            if await self._try_sweep(sweep, partial(self._run_current_interval, sweep)):
+                completed.append(sweep.name)
+        return completed
+
+    async def _try_sweep(self, sweep: AnySweep, run: Callable[[], Awaitable[int | None]]) -> bool:
+        """Run a sweep unless it is paused, and return whether it ran. A failing sweep backs off, so that the others can run."""
+        component = _name_component(sweep)
+        if self._failures.is_paused(component) or sweep.name in self.paused():
+            return False
+        try:
+            count = await run()
+        except Exception as error:  # A bug in one sweep must not end the others.
+            if _affects_all_sweeps(error):
+                raise
+            await self._failures.record(component, error)
+            return False
+        if count is None:
+            return False
+        self._failures.reset(component)
+        return True
+
+    def _plan_steps(self, sweep: Sweep | IntervalSweep, on: date, due_by: datetime) -> AsyncIterator[Step]:
+        """Return the steps of a sweep. A daily sweep sees the beginning of its day as the current time, also if it runs later."""
+        now = due_by if isinstance(sweep, IntervalSweep) else self.programme.policy.day_begins(on)
         return steps_of(sweep, self.store, self.programme, now)
 
-    async def _run_daily(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
+    async def _run_daily_sweep(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
         if await self.store.read(lambda tx: sweep_runs.has_run(tx, sweep.name, on)):
             return None
-        if sweep.catches_up:
-            for day in await self.store.read(lambda tx: sweep_runs.cut_off_before(tx, sweep.name, on)):
-                await self._run_day(sweep, day, stopping)
+        if (
+            sweep.catches_up
+        ):  # It counts missed days from its last complete run, so interrupted runs are finished first.
+            interrupted_days = await self.store.read(lambda tx: sweep_runs.cut_off_before(tx, sweep.name, on))
+            for day in interrupted_days:
+                await self._run_for_day(sweep, day, stopping)
                 if stopping.is_set():
                     return None
-        return await self._run_day(sweep, on, stopping)
+        return await self._run_for_day(sweep, on, stopping)
 
-    async def _run_day(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
-        async def unit(tx: Transaction, step: Step) -> int:
-            await sweep_runs.add_step(tx, sweep.name, on, 0)  # first, because it waits for the step of another machine
-            is_open = (
-                await self._claim(tx, sweep, on) if step.is_last else not await sweep_runs.has_run(tx, sweep.name, on)
-            )
-            if not is_open:
-                raise _RanMeanwhile
-            written = await sweep_runs.add_step(tx, sweep.name, on, await self._stage(tx, sweep, on, step))
-            if step.is_last:
-                await sweep_runs.end_steps(tx, sweep.name, on)
-                await self._finish(tx, sweep, on, written)
-            return written
-
-        with suppress(_RanMeanwhile):
-            async for step in self._steps(sweep, on, self.clock()):
-                written = await self.store.write(partial(unit, step=step))
+    async def _run_for_day(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
+        """Write all steps of a daily run. Return its number of notifications, or None if it was not completed here."""
+        with suppress(_CompletedElsewhere):
+            async for step in self._plan_steps(sweep, on, self.clock()):
+                total = await self.store.write(partial(self._write_daily_step, sweep=sweep, on=on, step=step))
                 if step.is_last:
-                    return written
+                    return total
                 if stopping.is_set():
                     break
         return None
 
-    async def _run_interval(self, sweep: IntervalSweep) -> int | None:
-        now, written = self.clock(), 0
+    async def _write_daily_step(self, tx: Transaction, sweep: Sweep, on: date, step: Step) -> int:
+        """Write one step of a daily run, and return the number of notifications of all its steps so far."""
+        # An empty step comes first, because it locks the run's row and so waits for the step of another machine.
+        await sweep_runs.add_step(tx, sweep.name, on, 0)
+        if step.is_last:
+            is_open = await self._claim_run(tx, sweep, on)
+        else:
+            is_open = not await sweep_runs.has_run(tx, sweep.name, on)
+        if not is_open:
+            raise _CompletedElsewhere
+        count = await self._write_step(tx, sweep, on, step)
+        total = await sweep_runs.add_step(tx, sweep.name, on, count)
+        if step.is_last:
+            await sweep_runs.end_steps(tx, sweep.name, on)
+            await self._finish_run(tx, sweep, on, total)
+        return total
+
+    async def _run_current_interval(self, sweep: IntervalSweep) -> int | None:
+        """Run an interval sweep once for each interval, whose start is called its slot. Return None if it has already run."""
+        now = self.clock()
         today = self.programme.policy.local_date(now)
-        slot = {"sweep": sweep.name, "slot": as_text(sweep.slot(now))}
-        unbelievable = as_text(now + _CLOCKS_DIFFER_AT_MOST)
+        slot = as_text(sweep.slot(now))
+        latest_plausible_time = as_text(now + _CLOCK_SKEW_MAX)
+        run_parameters = {"sweep": sweep.name, "slot": slot, "unbelievable": latest_plausible_time}
 
-        async def unit(tx: Transaction, step: Step) -> int:
-            if step.is_last and not await tx.run(
-                "sweeps.claim_slot", **slot, ran_at=as_text(now), ran_by=self.machine, unbelievable=unbelievable
-            ):
-                raise _RanMeanwhile
-            total = written + await self._stage(tx, sweep, today, step)
+        async def write_interval_step(tx: Transaction, step: Step, earlier_count: int) -> int:
             if step.is_last:
-                await tx.run("sweeps.finish_slot", **slot, notices=total)
-                await failures.end(tx, _part(sweep), now)
-            return total
+                is_claimed = await tx.run(
+                    "sweeps.claim_slot", **run_parameters, ran_at=as_text(now), ran_by=self.machine
+                )
+                if not is_claimed:
+                    raise _CompletedElsewhere
+            count = earlier_count + await self._write_step(tx, sweep, today, step)
+            if step.is_last:
+                await tx.run("sweeps.finish_slot", sweep=sweep.name, slot=slot, notices=count)
+                await failures.end(tx, _name_component(sweep), now)
+            return count
 
-        if await self.store.read(lambda tx: tx.row("sweeps.has_run_slot", **slot, unbelievable=unbelievable)):
+        if await self.store.read(lambda tx: tx.row("sweeps.has_run_slot", **run_parameters)):
             return None
+        total = 0
         try:
-            async for step in self._steps(sweep, today, now):
-                written = await self.store.write(partial(unit, step=step))
-        except _RanMeanwhile:
+            async for step in self._plan_steps(sweep, today, now):
+                total = await self.store.write(partial(write_interval_step, step=step, earlier_count=total))
+        except _CompletedElsewhere:
             return None
-        if written:
-            log.info("sweep_ran", sweep=sweep.name, on=as_text(sweep.slot(now)), notices=written)
+        if total:
+            log.info("sweep_ran", sweep=sweep.name, on=slot, notices=total)
             self.woken()
-        return written
+        return total
 
-    async def _run_chores(self, sweep: ChoreSweep, on: date, stopping: asyncio.Event) -> int | None:
-        """Claim the day, then clean up in short transactions. Interval sweeps run in between.
+    async def _run_cleanup_sweep(self, sweep: ChoreSweep, on: date, stopping: asyncio.Event) -> int | None:
+        """Claim the day, then run the sweep's cleanup functions (chores) in short transactions. Interval sweeps run in between.
 
-        If a chore fails, the others still run. After the sweep's pause all run again, because this process has claimed the day.
-        If the process stops, the next day does the rest. After a failure, the next process does, which ends the alert.
+        If a chore fails, the others still run. After the sweep's backoff all run again, because this process has claimed the day.
+        If the process stops, the next day does the rest. After a failure, the next process does, which resolves the alert.
 
         Raises:
             Exception: the error of the first chore that failed, after the others have run.
         """
-        is_claimed = await self.store.write(lambda tx: self._claim(tx, sweep, on))
+        is_claimed = await self.store.write(lambda tx: self._claim_run(tx, sweep, on))
         if not is_claimed and on != self._unfinished.get(sweep.name):
-            has_failed = await self.store.read(lambda tx: failures.count(tx, _part(sweep)))
+            has_failed = await self.store.read(lambda tx: failures.count(tx, _name_component(sweep)))
             if not has_failed:
                 return None
         self._unfinished[sweep.name] = on
-        passed, failed = 0, None
+        row_count = 0
+        errors = []
         for chore in sweep.chores:
             try:
-                passed += await self._run_chore(sweep, chore, on, stopping)
-            except Exception as error:  # raised below, after the other chores
-                if _stops_all(error):
+                row_count += await self._run_chore(sweep, chore, on, stopping)
+            except Exception as error:  # It is raised below, after the other chores.
+                if _affects_all_sweeps(error):
                     raise
-                failed = failed or error
-        if failed is not None:
-            raise failed
-        await self.store.write(lambda tx: self._finish(tx, sweep, on, passed))
+                errors.append(error)
+        if errors:
+            raise errors[0]
+        await self.store.write(lambda tx: self._finish_run(tx, sweep, on, row_count))
         del self._unfinished[sweep.name]
-        return passed
+        return row_count
 
     async def _run_chore(self, sweep: ChoreSweep, chore: Chore, on: date, stopping: asyncio.Event) -> int:
-        passed = 0
+        """Call a cleanup function until it finds no more rows. Return the total number of rows."""
+
+        async def clean_up_batch(tx: Transaction) -> int:
+            recording_tx = Recording(tx, self.programme.audit_keys.first)
+            day_start = self.programme.policy.day_begins(on)
+            count = await chore(Context(tx=recording_tx, programme=self.programme, now=day_start))
+            await self._audit_changes(recording_tx, sweep, on)
+            return count
+
+        total = 0
         while not stopping.is_set():
-            done = await self.store.write(lambda tx: self._tidy(tx, sweep, chore, on))
-            if not done:
+            row_count = await self.store.write(clean_up_batch)
+            if not row_count:
                 break
-            passed += done
-            await self._run_intervals()
-        return passed
+            total += row_count
+            await self._run_interval_sweeps()
+        return total
 
-    async def _tidy(self, tx: Transaction, sweep: ChoreSweep, chore: Chore, on: date) -> int:
-        watched = Recording(tx, self.programme.audit_keys.first)
-        done = await chore(Context(tx=watched, programme=self.programme, now=self.programme.policy.day_begins(on)))
-        await self._audit(watched, sweep, on)
-        return done
-
-    async def _claim(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date) -> bool:
+    async def _claim_run(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date) -> bool:
         return await sweep_runs.claim(tx, sweep.name, on, by=self.machine, now=self.clock())
 
-    async def _finish(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date, number: int) -> None:
-        await tx.run("sweeps.finish", sweep=sweep.name, for_date=on.isoformat(), notices=number)
-        await failures.end(tx, _part(sweep), self.clock())
+    async def _finish_run(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date, count: int) -> None:
+        await tx.run("sweeps.finish", sweep=sweep.name, for_date=on.isoformat(), notices=count)
+        await failures.end(tx, _name_component(sweep), self.clock())
 
-    async def _stage(self, tx: Transaction, sweep: Sweep | IntervalSweep, on: date, step: Step) -> int:
-        """Write a step, and add it to the audit trail. Return the number of new notices."""
-        now, written = self.clock(), 0
-        watched = Recording(tx, self.programme.audit_keys.first)
-        context = Context(tx=watched, programme=self.programme, now=step.now)
-        async for page in pages_of(replace(sweep, notices=step.apply), context):
-            written += await outbox.stage_all(tx, page, now)
-            watched.changes += email_changes((one.key for one in page), self.programme.audit_keys.first)
-            await self._audit(watched, sweep, on)
-        return written
+    async def _write_step(self, tx: Transaction, sweep: Sweep | IntervalSweep, on: date, step: Step) -> int:
+        """Write a step, and add it to the audit trail. Return the number of new notifications."""
+        now = self.clock()
+        audit_key = self.programme.audit_keys.first
+        recording_tx = Recording(tx, audit_key)  # It collects each write for the audit trail.
+        context = Context(tx=recording_tx, programme=self.programme, now=step.now)
+        count = 0
+        # The step takes the place of the sweep's own function, so that the sweep's rules for sending still apply.
+        async for notifications in pages_of(replace(sweep, notices=step.apply), context):
+            count += await outbox.stage_all(tx, notifications, now)
+            recording_tx.changes += email_changes((notification.key for notification in notifications), audit_key)
+            await self._audit_changes(recording_tx, sweep, on)
+        return count
 
-    async def _audit(self, watched: Recording, sweep: AnySweep, on: date) -> None:
-        """Add the new changes of a sweep to the audit trail (rule 60)."""
-        if watched.changes:
-            changes, watched.changes = watched.changes, []
-            act = Entry(f"sweep:{sweep.name}", f"sweep.{sweep.name}", "done", self.machine, "", on.isoformat(), changes)
-            await audit.append(watched.tx, [act], now=self.clock(), keys=self.programme.audit_keys)
+    async def _audit_changes(self, recording_tx: Recording, sweep: AnySweep, on: date) -> None:
+        """Move the changes that were recorded so far to the audit trail (rule 60)."""
+        changes = recording_tx.changes
+        if not changes:
+            return
+        recording_tx.changes = []
+        entry = Entry(
+            actor=f"sweep:{sweep.name}",
+            act=f"sweep.{sweep.name}",
+            outcome="done",
+            on_behalf=self.machine,
+            record=on.isoformat(),
+            changes=changes,
+        )
+        await audit.append(recording_tx.tx, [entry], now=self.clock(), keys=self.programme.audit_keys)
 
-    def _by(self, on: date) -> datetime:
-        """Return the end of a local day, or now if the day has not ended."""
-        midnight = datetime.combine(on + timedelta(days=1), time(0), tzinfo=self.programme.policy.zone)
+    def _end_of_day_or_now(self, day: date) -> datetime:
+        """Return the end of a local day, or the current time if the day has not ended."""
+        midnight = datetime.combine(day + timedelta(days=1), time(0), tzinfo=self.programme.policy.zone)
         return min(self.clock(), midnight.astimezone(UTC))
 
 
-def _stops_all(error: Exception) -> bool:
-    """Tell whether the other sweeps would meet this error, too. A slow statement belongs to its own sweep."""
+def _affects_all_sweeps(error: Exception) -> bool:
+    """Return whether the other sweeps would meet this error, too. A slow statement belongs to its own sweep."""
     return isinstance(error, Transient | Misconfigured) and not isinstance(error, StoreTooSlow)
 
 
-def _part(sweep: AnySweep) -> str:
+def _name_component(sweep: AnySweep) -> str:
+    """Return the name under which the failures of a sweep are stored."""
     return f"sweep {sweep.name}"

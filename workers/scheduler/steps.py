@@ -1,4 +1,4 @@
-"""Let a sweep read outside the write lock, and cut what it wants to write into steps of bounded size."""
+"""Run a scheduled job's (sweep's) reads outside the write transaction, and split its writes into steps of bounded size."""
 
 from __future__ import annotations
 
@@ -20,48 +20,50 @@ _CHANGES_MAX: Final = 20
 
 @dataclass(slots=True)
 class Step:
-    """What one transaction writes. ``now`` is the time that its changes see."""
+    """What one transaction writes: emails and events for the outbox, and functions that change rows."""
 
     now: datetime
+    """The current time, as the changes see it."""
     messages: list[OutgoingMessage] = field(default_factory=list)
     changes: list[Change] = field(default_factory=list)
     is_last: bool = False
 
     async def apply(self, context: Context) -> AsyncIterator[None]:
-        """Make the changes and send the messages. This has the form of a sweep's function."""
+        """Make the changes and send the messages. This is a generator, so that it can stand in for a sweep's function."""
         context.now = self.now
         context.outgoing += self.messages
-        for one in self.changes:
-            await one(context)
+        for apply_change in self.changes:
+            await apply_change(context)
         yield
 
 
 async def steps_of(
     sweep: Sweep | IntervalSweep, store: Store, programme: Programme, now: datetime
 ) -> AsyncIterator[Step]:
-    """Run a sweep and yield its steps. It reads on when a step is written, so its memory does not grow with its notices.
+    """Run a sweep and yield its steps. It continues after each step is written, so that its memory use stays bounded.
 
-    Another run may repeat any step but the last. So a message without a key waits for the last one.
+    Another run may repeat any step but the last. So a message without a deduplication key waits for the last step.
     """
     context = ReadingContext(tx=Reading(store), programme=programme, now=now)
-    keyed, unkeyed = list[OutgoingMessage](), list[OutgoingMessage]()
+    keyed: list[OutgoingMessage] = []
+    unkeyed: list[OutgoingMessage] = []
     try:
         async for page in pages_of(sweep, context):
-            for one in page:
-                (unkeyed if one.key is None else keyed).append(one)
+            keyed += [message for message in page if message.key is not None]
+            unkeyed += [message for message in page if message.key is None]
             while len(keyed) > _MESSAGES_MAX:
                 yield Step(context.now, messages=keyed[:_MESSAGES_MAX])
                 del keyed[:_MESSAGES_MAX]
             while len(context.changes) > _CHANGES_MAX:
                 yield Step(context.now, changes=context.changes[:_CHANGES_MAX])
                 del context.changes[:_CHANGES_MAX]
-    except NeedsWriter:
-        yield Step(now, changes=[_in_one_piece(sweep)], is_last=True)
+    except NeedsWriter:  # The sweep tried to write to its read-only transaction.
+        yield Step(now, changes=[_wrap_as_single_change(sweep)], is_last=True)
     else:
         yield Step(context.now, keyed + unkeyed, context.changes, is_last=True)
 
 
-def _in_one_piece(sweep: Sweep | IntervalSweep) -> Change:
+def _wrap_as_single_change(sweep: Sweep | IntervalSweep) -> Change:
     """Return a sweep that writes to ``context.tx`` as one change. Programs written for earlier releases have such sweeps."""
 
     async def run(context: Context) -> None:

@@ -1,4 +1,8 @@
-"""The child process that does a worker's bulk work. ``bulk_process`` starts it, and says how the two talk."""
+"""The entry point of the child process that does a worker's bulk work: files, imports, scheduled jobs and the projection.
+
+``bulk_process`` starts the child. The child reads its settings from standard input, and writes pickled reports about its state
+to standard output.
+"""
 
 from __future__ import annotations
 
@@ -27,19 +31,25 @@ from workers.startup.process import Process, open_process
 
 log = structlog.get_logger("pmp")
 
-_DRAIN_SHARE = 0.8  # In the rest of the parent's deadline, an unfinished file is given back.
+_DRAIN_SHARE = (
+    0.8  # The share of the parent's shutdown time for finishing work. The rest is for returning an unfinished file.
+)
+_STDIN = 0
+_STDOUT = 1
+_STDERR = 2
 
 
 def main() -> int:
     """Work until SIGTERM, or until the parent is gone. Return the exit code."""
     logs.configure(process="bulk")
-    report = partial(_send, os.fdopen(os.dup(1), "wb"))
-    os.dup2(2, 1)  # Nothing else may write to the parent.
+    pipe_to_parent = os.fdopen(os.dup(_STDOUT), "wb")
+    os.dup2(_STDERR, _STDOUT)  # Stray output goes to the log, because nothing else may write to the parent.
+    report = partial(_send_report, pipe_to_parent)
     with suppress(EOFError):
         settings, roles, parent_machine = pickle.load(sys.stdin.buffer)  # noqa: S301 - only our parent writes there
         threading.Thread(target=_end_with_parent, daemon=True).start()
         try:
-            run(_work(settings, roles, parent_machine, report))
+            run(_run_bulk_work(settings, roles, parent_machine, report))
         except Misconfigured as error:
             report(error)
         except Exception as error:  # noqa: BLE001 - Python's traceback could show the values of a message
@@ -47,31 +57,36 @@ def main() -> int:
             log.error("bulk_process_failed", error=type(error).__name__, where=logs.places(error), reason=reason)
         else:
             return 0
-    return EXIT_CODE
+    return EXIT_CODE  # The code of a process that must be restarted.
 
 
-async def _work(
+async def _run_bulk_work(
     settings: Settings, roles: Collection[str], parent_machine: str, report: Callable[[Report], None]
 ) -> None:
     # Only the parent has a heartbeat. Under its name, a failure counts while the parent runs, and the next child can end it.
     async with open_process(settings, machine=parent_machine) as process:
-        process.processor.count = report
-        process.processor.wake = partial(_wake, process, report)
+        process.processor.count = report  # The parent serves the metrics, so it counts each commit.
+        process.processor.wake = partial(_announce_new_work, process, report)
         work = BulkWork(process, roles)
         asyncio.get_running_loop().add_signal_handler(WAKE_BACKLOG, work.wake_backlog)
         await process.begin(work.consumers)
         work.start()
-        ready = process.start_until_exit(_get_ready(work, report))
-        process.start(_show_life(process, lambda: report(State(work.consuming(), is_ready=ready.done()))))
+        startup = process.start_until_exit(_finish_startup(work, report))
+
+        def report_state() -> None:
+            report(State(work.consuming(), is_ready=startup.done()))
+
+        process.start(_send_heartbeats(process, report_state))
         await process.until_done(settings.drain_seconds * _DRAIN_SHARE)
 
 
-def _wake(process: Process, report: Callable[[Report], None]) -> None:
+def _announce_new_work(process: Process, report: Callable[[Report], None]) -> None:
+    """Tell the services of both processes that a commit has created work for them."""
     process.new_work.send()
     report("new_work")
 
 
-async def _get_ready(work: BulkWork, report: Callable[[Report], None]) -> None:
+async def _finish_startup(work: BulkWork, report: Callable[[Report], None]) -> None:
     """Lower the priority last, so that a busy machine does not delay the start."""
     await work.until_ready()
     tune_interpreter()
@@ -79,7 +94,7 @@ async def _get_ready(work: BulkWork, report: Callable[[Report], None]) -> None:
     report(State(work.consuming(), is_ready=True))
 
 
-async def _show_life(process: Process, report_state: Callable[[], None]) -> None:
+async def _send_heartbeats(process: Process, report_state: Callable[[], None]) -> None:
     """Report until the process stops, and end it if its event loop is stuck. systemd watches only the parent."""
     while not process.stopping.is_set():
         report_state()
@@ -90,14 +105,14 @@ async def _show_life(process: Process, report_state: Callable[[], None]) -> None
     signal.setitimer(signal.ITIMER_PROF, 0)
 
 
-def _send(parent: BinaryIO, report: Report) -> None:
-    with suppress(BrokenPipeError):  # then ``_end_with_parent`` is about to act
+def _send_report(parent: BinaryIO, report: Report) -> None:
+    with suppress(BrokenPipeError):  # The parent is gone, so ``_end_with_parent`` is about to exit.
         parent.write(pickle.dumps(report))
         parent.flush()
 
 
 def _end_with_parent() -> None:
-    os.read(0, 1)
+    os.read(_STDIN, 1)  # This returns only when the parent's end of the pipe is closed.
     os._exit(EXIT_CODE)
 
 

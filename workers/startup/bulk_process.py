@@ -1,4 +1,4 @@
-"""Keep a child process running that does a worker's bulk work at low priority (``bulk_main``).
+"""Supervise the child process (``bulk_main``) that does a worker's bulk work, such as files and imports, at low priority.
 
 The child reads its settings from standard input, and ends at once when that pipe closes, so it never outlives its parent. On
 standard output it reports what the parent's health and metrics need. Both share standard error for the log.
@@ -36,13 +36,15 @@ STATE_SECONDS: Final = 1.0
 _SILENT_SECONDS = 60.0  # Far more than a child at low priority waits for a core.
 _STABLE_SECONDS = 120.0
 """After two crashes in a row, a child must work this long. Otherwise each start would end the failure, and hide a crash loop."""
-_RESTART_SECONDS_FIRST, _RESTART_SECONDS_MAX = 1.0, 30.0
+_RESTART_SECONDS_FIRST = 1.0
+_RESTART_SECONDS_MAX = 30.0
 
 
 class State(NamedTuple):
     """What the child reports every ``STATE_SECONDS``."""
 
     consuming: Mapping[str, bool]
+    """For each queue, whether the child is consuming it."""
     is_ready: bool
 
 
@@ -55,69 +57,75 @@ class BulkProcess:
     consumers: Sequence[Consumer] = ()
 
     def __init__(self, process: Process, roles: Collection[str], command: Sequence[str]) -> None:
-        self._process, self._roles, self._command = process, tuple(roles), command
-        self._part = AlertKey(COMPONENT_FAILS, "bulk process", process.settings.machine).text
+        self._process = process
+        self._roles = tuple(roles)
+        self._command = command
+        self._alert_key = AlertKey(COMPONENT_FAILS, "bulk process", process.settings.machine).text
         self._child: subprocess.Popen[bytes] | None = None
         self._state: State | None = None
-        """The last report of the present child."""
-        self._heard_at, self._restart_seconds = 0.0, _RESTART_SECONDS_FIRST
+        """The last report of the current child."""
+        self._last_report_at = 0.0
+        self._restart_seconds = _RESTART_SECONDS_FIRST
         self._ready_at: float | None = None
-        """When the present child first reported that it is ready."""
+        """When the current child first reported that it is ready."""
         self._crashes_in_a_row = 0
         self._was_ready = asyncio.Event()
-        self._fatal: Misconfigured | None = None
+        self._fatal_error: Misconfigured | None = None
 
     def start(self) -> None:
         """Start the child, and the check that shows operators when it does not work."""
         self._process.start(self._keep_running())
-        self._process.serve("bulk", self._check)
+        self._process.serve("bulk", self._update_alert)
 
     async def until_ready(self) -> None:
         """Return when the first child consumes its queues."""
         await self._was_ready.wait()
 
     def consuming(self) -> Mapping[str, bool]:
-        """Tell for each bulk queue whether RabbitMQ delivers from it. Without a recent report it does not."""
-        return self._state.consuming if self._state and self._is_heard() else dict.fromkeys(BULK_QUEUES, False)
+        """Return for each bulk queue whether RabbitMQ delivers from it. Without a recent report it does not."""
+        if self._state and self._has_reported_recently():
+            return self._state.consuming
+        return dict.fromkeys(BULK_QUEUES, False)
 
     def wake_backlog(self) -> None:
         """Let the child look at the backlog now. One that is still starting would die of the signal, and looks anyway."""
         if self._child is not None and self._state is not None:
             self._child.send_signal(WAKE_BACKLOG)
 
-    def _is_heard(self) -> bool:
-        return time.monotonic() - self._heard_at < _SILENT_SECONDS
+    def _has_reported_recently(self) -> bool:
+        return time.monotonic() - self._last_report_at < _SILENT_SECONDS
 
-    async def _check(self) -> int:
-        if not self._is_heard():
-            await self._process.failures.report(self._part, "It does not answer, so files and imports wait.")
+    async def _update_alert(self) -> int:
+        if not self._has_reported_recently():
+            await self._process.failures.report(self._alert_key, "It does not answer, so files and imports wait.")
             await wait_for_any(self._process.stopping, seconds=_RESTART_SECONDS_MAX)
         elif self._ready_at is not None and self._crashes_in_a_row <= 1:
-            await self._process.failures.clear(self._part)
+            await self._process.failures.clear(self._alert_key)
         return 0
 
     async def _keep_running(self) -> None:
         stopping = self._process.stopping
         while not stopping.is_set():
-            how = await self._run_child()
-            if self._fatal is not None:
-                raise self._fatal
+            how_it_ended = await self._run_child()
+            if self._fatal_error is not None:
+                raise self._fatal_error
             if not stopping.is_set():
                 self._crashes_in_a_row += 1
-                with suppress(Transient):  # then only the log has it
-                    await self._process.failures.report(self._part, f"It {how}, and is started again.")
+                with suppress(Transient):  # If the database is unavailable, only the log shows the crash.
+                    await self._process.failures.report(self._alert_key, f"It {how_it_ended}, and is started again.")
                 await wait_for_any(stopping, seconds=self._restart_seconds)
                 self._restart_seconds = min(2 * self._restart_seconds, _RESTART_SECONDS_MAX)
 
     async def _run_child(self) -> str:
         """Run one child, and return how it ended. When this process stops, the child finishes its messages, too."""
         # The child imports the same code as we do, wherever that is. It must not talk to systemd in our name.
-        variables = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "NOTIFY_SOCKET": ""}
-        child = self._child = subprocess.Popen(  # noqa: S603, ASYNC220 - our own command, which starts at once
-            self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=variables, process_group=0
+        environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "NOTIFY_SOCKET": ""}
+        child = subprocess.Popen(  # noqa: S603, ASYNC220 - our own command, which starts at once
+            self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment, process_group=0
         )
-        self._heard_at = time.monotonic()
-        ended = asyncio.ensure_future(asyncio.to_thread(self._listen, child, asyncio.get_running_loop()))
+        self._child = child
+        self._last_report_at = time.monotonic()
+        ended = asyncio.ensure_future(asyncio.to_thread(self._relay_reports, child, asyncio.get_running_loop()))
         stop = asyncio.ensure_future(self._process.stopping.wait())
         try:
             if await self._watch_for_hang(child.pid, ended, stop):
@@ -140,16 +148,16 @@ class BulkProcess:
         """
         idle_timer = IdleTimer(pid, STATE_SECONDS)
         while True:
-            heard_at = self._heard_at
+            previous_report_at = self._last_report_at
             done, _ = await asyncio.wait(ends, timeout=STATE_SECONDS, return_when=asyncio.FIRST_COMPLETED)
             if done:
                 return False
-            if self._heard_at != heard_at:
+            if self._last_report_at != previous_report_at:
                 idle_timer.reset()
             if idle_timer.sample() >= _SILENT_SECONDS:
                 return True
 
-    def _listen(self, child: subprocess.Popen[bytes], loop: asyncio.AbstractEventLoop) -> int:
+    def _relay_reports(self, child: subprocess.Popen[bytes], loop: asyncio.AbstractEventLoop) -> int:
         """Give the child its settings, and pass on its reports until it has ended."""
         assert child.stdin is not None
         assert child.stdout is not None
@@ -157,29 +165,29 @@ class BulkProcess:
             pickle.dump((self._process.settings, self._roles, self._process.settings.machine), child.stdin)
             child.stdin.flush()
             while True:
-                loop.call_soon_threadsafe(self._hear, pickle.load(child.stdout))  # noqa: S301 - only our child writes there
+                loop.call_soon_threadsafe(self._handle_report, pickle.load(child.stdout))  # noqa: S301 - only our child writes there
         return child.wait()
 
-    def _hear(self, report: Report) -> None:
-        self._heard_at = time.monotonic()
+    def _handle_report(self, report: Report) -> None:
+        self._last_report_at = time.monotonic()
         match report:
             case State():
                 self._state = report
                 if report.is_ready:
-                    self._note_ready()
+                    self._record_readiness()
             case metrics.Commit():
                 metrics.count_commit(report)
             case Misconfigured() if isinstance(report, StoreUnusable) or not self._was_ready.is_set():
-                self._fatal = report
+                self._fatal_error = report
             case Misconfigured():  # The same settings have worked, so a server may be in maintenance.
                 log.error("bulk_process_refused", reason=str(report))
             case "new_work":
                 self._process.new_work.send()
 
-    def _note_ready(self) -> None:
+    def _record_readiness(self) -> None:
         self._was_ready.set()
         self._restart_seconds = _RESTART_SECONDS_FIRST
         if self._ready_at is None:
-            self._ready_at = self._heard_at
-        if self._heard_at - self._ready_at >= _STABLE_SECONDS:
+            self._ready_at = self._last_report_at
+        if self._last_report_at - self._ready_at >= _STABLE_SECONDS:
             self._crashes_in_a_row = 0

@@ -1,4 +1,8 @@
-"""The work that nobody waits for: a worker's files, imports and backlog, and a scheduler's sweeps and projection."""
+"""Assemble the bulk work: background work for which no user is waiting.
+
+For the worker role, that is ASAP files, imports, and the backlog of single dispensation messages that were set aside in the
+database. For the scheduler role, it is the scheduled jobs, the treatments projection and the nightly integrity check.
+"""
 
 from __future__ import annotations
 
@@ -30,16 +34,28 @@ class BulkWork:
     """
 
     def __init__(self, process: Process, roles: Collection[str]) -> None:
-        self._process, self._roles, self._large_job = process, roles, asyncio.Lock()
+        self._process = process
+        self._roles = roles
+        self._large_job_lock = asyncio.Lock()
         self.consumers: Sequence[Consumer] = ()
         self.wake_backlog: Callable[[], None] = lambda: None
-        """Tells that lists of records have entered the backlog."""
+        """Call this when dispensation messages have entered the backlog."""
         if "worker" in roles:
-            threads = process.stack.enter_context(ThreadPoolExecutor(THREADS, thread_name_prefix="prepare-bulk"))
-            processor = replace(process.processor, threads=threads)
-            build = Consumers(process.settings, processor, process.watchdog, self._large_job, process.failures.machine)
-            lists = BacklogWorker(build.turns(RECORDS), process.failures)
-            self.consumers, self.wake_backlog = [*build.bulk(), lists], lists.has_work.send
+            self._build_consumers()
+
+    def _build_consumers(self) -> None:
+        process = self._process
+        threads = process.stack.enter_context(ThreadPoolExecutor(THREADS, thread_name_prefix="prepare-bulk"))
+        builder = Consumers(
+            process.settings,
+            replace(process.processor, threads=threads),
+            process.watchdog,
+            large_job=self._large_job_lock,
+            machine=process.failures.machine,
+        )
+        backlog_worker = BacklogWorker(builder.turns(RECORDS), process.failures)
+        self.consumers = [*builder.bulk(), backlog_worker]
+        self.wake_backlog = backlog_worker.has_work.send
 
     def start(self) -> None:
         """Start the scheduler's services. ``Process.begin`` starts the consumers."""
@@ -47,23 +63,33 @@ class BulkWork:
             return
         process = self._process
         machine = process.failures.machine
-        store, programme, clock = process.processor.store, process.processor.programme, process.processor.clock
-        scheduler = Scheduler(store, programme, clock, machine, process.processor.wake, lambda: process.pauses.parts)
-        scheduler.is_clock_wrong = ClockCheck(process.failures).is_wrong
-        projection = TreatmentsProjection(_LockedStore(store, self._large_job), programme, clock, machine)
-        proof = NightlyProof(store, programme.policy, clock, machine, process.stopping)
-        with long_reads():
+        store = process.processor.store
+        programme = process.processor.programme
+        clock = process.processor.clock
+        scheduler = Scheduler(
+            store,
+            programme,
+            clock,
+            machine,
+            woken=process.processor.wake,
+            paused=lambda: process.pauses.parts,  # The names of the components that an operator has paused.
+            is_clock_wrong=ClockCheck(process.failures).is_wrong,
+        )
+        projection = TreatmentsProjection(_LockedStore(store, self._large_job_lock), programme, clock, machine)
+        integrity_check = NightlyProof(store, programme.policy, clock, machine, process.stopping)
+        with long_reads():  # Tasks that start in this block inherit the longer time limit for queries.
             process.start(scheduler.run(process.stopping))
             process.serve("treatments", projection.run_once, on_new_work=True)
-            process.serve("proof", proof.run_once, poll_seconds=60.0)
+            process.serve("proof", integrity_check.run_once, poll_seconds=60.0)
 
     async def until_ready(self) -> None:
         """Return when the queues are consumed."""
         await until_consuming(self.consumers)
 
     def consuming(self) -> Mapping[str, bool]:
-        """Tell for each bulk queue whether RabbitMQ delivers from it."""
-        return {each.queue: each.consuming.is_set() for each in self.consumers if each.queue in BULK_QUEUES}
+        """Return for each bulk queue whether RabbitMQ delivers from it."""
+        bulk_consumers = [consumer for consumer in self.consumers if consumer.queue in BULK_QUEUES]
+        return {consumer.queue: consumer.consuming.is_set() for consumer in bulk_consumers}
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Start the regular checks of a process. What they find becomes operator alerts."""
+"""Start the periodic health checks of a process. A check that finds a problem raises an operator alert."""
 
 from __future__ import annotations
 
@@ -19,20 +19,25 @@ from workers.startup.process import Process
 
 
 def start_checks(process: Process, roles: Collection[str]) -> None:
-    """Start the checks that these roles make."""
-    settings, failures = process.settings, process.failures
+    """Start the checks that belong to these roles (worker, relay and scheduler)."""
+    settings = process.settings
+    failures = process.failures
     if "worker" in roles:
         process.start(_check_intake(process))
         _check_recoverability(process)
-    keys = KeyCheck(settings, process.processor.programme.vault, failures)
-    process.serve("keys", keys.run_once, poll_seconds=CHECK_SECONDS)
+    key_check = KeyCheck(settings, process.processor.programme.vault, failures)
+    process.serve("keys", key_check.run_once, poll_seconds=CHECK_SECONDS)
     process.serve("disks", partial(check_disks, settings, roles, failures), poll_seconds=CHECK_SECONDS)
+    # A relay leases outbox rows, so its clock must also agree with the database's to within the lease.
     lease = timedelta(seconds=settings.lease_seconds) if "relay" in roles else None
     process.serve("clock", ClockCheck(failures, lease).run_once, poll_seconds=CHECK_SECONDS)
 
 
 async def keep_host(process: Process, *, is_worker: bool) -> None:
-    """Check again and again that the virtual host is this store's. The broker may have been away when the store was opened."""
+    """Check periodically that RabbitMQ's virtual host belongs to this database, which a worker first claims.
+
+    The check at startup is not enough, because the broker may have been unavailable then.
+    """
     if url := process.settings.amqp_url.get_secret_value():
         claim = ownership.Ownership(process.processor.store, url)
         process.stack.push_async_callback(claim.aclose)
@@ -42,8 +47,11 @@ async def keep_host(process: Process, *, is_worker: bool) -> None:
 
 
 async def _check_intake(process: Process) -> None:
-    settings, stopping, failures = process.settings, process.stopping, process.failures
-    await wait_for_any(stopping, seconds=CHECK_SECONDS)  # the start has just examined the broker
+    """Check periodically that RabbitMQ accepts messages and routes them to our queues."""
+    settings = process.settings
+    stopping = process.stopping
+    failures = process.failures
+    await wait_for_any(stopping, seconds=CHECK_SECONDS)  # The broker was just checked at startup.
     check = IntakeCheck(settings.amqp_url.get_secret_value(), management_of(settings), failures)
     try:
         await run_until_stopped(
@@ -54,9 +62,11 @@ async def _check_intake(process: Process) -> None:
 
 
 def _check_recoverability(process: Process) -> None:
-    check = JournalCheck(process.settings.amqp_url.get_secret_value(), process.notes, process.failures)
+    """Check periodically what recovery from a failure depends on: the journal of changes, and the broker's replicas."""
+    journal_writer = process.notes
+    check = JournalCheck(process.settings.amqp_url.get_secret_value(), journal_writer, process.failures)
     process.stack.push_async_callback(check.close)
-    if process.notes.is_on is not False:
+    if journal_writer.is_on is not False:  # None means that it is not known yet whether the broker has a journal.
         process.serve("journal check", check.run_once, poll_seconds=CHECK_SECONDS)
     if management := management_of(process.settings):
         process.serve("nodes", partial(check_nodes, management, process.failures), poll_seconds=CHECK_SECONDS)

@@ -1,10 +1,15 @@
-"""Build the consumers of a worker: those that people wait for, and those of bulk work."""
+"""Build the RabbitMQ consumers of a worker.
+
+Interactive consumers handle messages for which a user waits. Bulk consumers handle ASAP files and imports. Pharmacy submissions
+are queued fairly by sender: they are first moved to a backlog table, from which each sender gets a batch in rotation.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 from messages.message import families
 from store.messaging.dead_letters import Reason
@@ -22,14 +27,16 @@ from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import Failures
 from workers.settings import Settings
 
-RECORDS, _IMPORTS = "pmp.dispensation", "pmp.import"
+RECORDS = "pmp.dispensation"
+"""The queue of dispensation messages, as opposed to whole files."""
+_IMPORTS = "pmp.import"
 BULK_QUEUES = (FILES, _IMPORTS)
 _STORED_AT_ONCE_BYTES = 4 * 1024 * 1024
 """Files go into the backlog in larger batches than they are processed in, so that the queue is emptied first."""
-_SLOW = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
+_SLOW_QUEUES = frozenset({FILES, LOGINS, "pmp.account", "pmp.registration", "pmp.history"})
 _SLOW_PREFETCH = 16
-"""For files, passwords and histories: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s. So answers
-come soon, and no batch reaches the time limit."""
+"""For files, passwords and patient reports: eight in one transaction. A password takes 0.1 s to hash, on a busy machine 1 s.
+So replies come soon, and no batch reaches the time limit."""
 _SLOW_BYTES = 8 * 1024 * 1024
 """A file may have 15 MiB. Above this limit further bodies wait on the disk."""
 
@@ -42,10 +49,11 @@ class Consumers:
     processor: Processor
     watchdog: Watchdog
     large_job: AbstractAsyncContextManager[None] = field(default_factory=nullcontext)
-    """Entered for each large file and each batch of an import."""
+    """A lock that is held for each large file and each batch of an import."""
     machine: str | None = None
     """The name under which failures are stored, if it is not this process's own."""
     _quarantine: Quarantine = field(init=False)
+    """Wraps the processor, and isolates a message that may have crashed a worker."""
     _failures: Failures = field(init=False)
 
     def __post_init__(self) -> None:
@@ -53,16 +61,17 @@ class Consumers:
         self._failures = Failures(self.processor.store, self.processor.clock, self.machine or self.settings.machine)
 
     def interactive(self, wake_backlog: Callable[[], None]) -> list[QueueConsumer]:
-        """Return the consumers of all queues but the bulk ones, also of the broker's dead letters and of unrouted messages."""
-        queues = {queue for family in families() for queue in queues_of(family)} - {RECORDS, *BULK_QUEUES}
-        given_up = Reason("delivery_limit", "The worker stopped too often while it handled this message.")
+        """Return the consumers of all queues except the bulk queues, including those for dead letters and unrouted messages."""
+        all_queues = {queue for family in families() for queue in queues_of(family)}
+        queues = all_queues - {RECORDS, *BULK_QUEUES}
+        delivery_limit_reason = Reason("delivery_limit", "The worker stopped too often while it handled this message.")
         text = "No queue accepts messages of this kind (property type, routing key)."
         unrouted = Reason("unknown_kind", text, "type", is_senders_mistake=True)
         return [
-            *(self._consumer(self._limits(queue), self._process) for queue in sorted(queues)),
+            *(self._build_consumer(self._build_settings(queue), self._process) for queue in sorted(queues)),
             self.of_reports(RECORDS, turns=None, wake_backlog=wake_backlog),
-            self._of_dead(DEAD, Dead(given_up, origin="broker")),
-            self._of_dead(UNROUTED, Dead(unrouted, origin="unrouted")),
+            self._build_dead_letter_consumer(DEAD, Dead(delivery_limit_reason, origin="broker")),
+            self._build_dead_letter_consumer(UNROUTED, Dead(unrouted, origin="unrouted")),
         ]
 
     def bulk(self) -> list[QueueConsumer]:
@@ -72,18 +81,27 @@ class Consumers:
             async with self.large_job:
                 await self._process(batch)
 
-        return [self.of_reports(FILES, self.turns(FILES)), self._consumer(self._limits(_IMPORTS), process_import)]
+        return [
+            self.of_reports(FILES, self.turns(FILES)),
+            self._build_consumer(self._build_settings(_IMPORTS), process_import),
+        ]
 
     def turns(self, queue: str) -> Turns:
-        """Return what processes the backlog of a queue."""
+        """Return the object that processes a queue's backlog, one sender's batch at a time."""
         lease_seconds = min(self.settings.lease_seconds, LEASE_SECONDS)
-        return Turns(self._quarantine, queue, self._limits(queue).batch_max, lease_seconds, large_job=self.large_job)
+        return Turns(
+            self._quarantine, queue, self._build_settings(queue).batch_max, lease_seconds, large_job=self.large_job
+        )
 
     def of_reports(
         self, queue: str, turns: Turns | None, wake_backlog: Callable[[], None] = lambda: None
     ) -> ReportConsumer:
-        """Return the consumer of a queue whose senders take turns."""
-        limits, is_files = self._limits(queue), queue == FILES
+        """Return the consumer of a queue of pharmacy submissions.
+
+        With ``turns``, it also processes the queue's backlog. Without, it calls ``wake_backlog`` so that another worker does.
+        """
+        limits = self._build_settings(queue)
+        is_files = queue == FILES
         return ReportConsumer(
             self.settings.amqp_url.get_secret_value(),
             replace(limits, batch_bytes=_STORED_AT_ONCE_BYTES) if is_files else limits,
@@ -93,25 +111,32 @@ class Consumers:
             reads_alone=is_files,
         )
 
-    def _of_dead(self, queue: str, dead: Dead) -> QueueConsumer:
+    def _build_dead_letter_consumer(self, queue: str, dead: Dead) -> QueueConsumer:
+        """Return a consumer that stores every message as a dead letter, with the reason in ``dead``."""
+
         async def store(batch: Sequence[Delivered]) -> None:
             envelopes = [to_envelope(delivered) for delivered in batch]
             await self.processor.finish(Attempt(envelopes, self.processor.clock(), is_counted=True), dead)
 
-        return self._consumer(replace(self._limits(queue), prefetch=50), store)
+        return self._build_consumer(replace(self._build_settings(queue), prefetch=50), store)
 
     def _process(self, batch: Sequence[Delivered]) -> Awaitable[None]:
         return self._quarantine.process(deliveries_of(batch))
 
-    def _consumer(
+    def _build_consumer(
         self, limits: ConsumerSettings, handle: Callable[[Sequence[Delivered]], Awaitable[None]]
     ) -> QueueConsumer:
         return QueueConsumer(self.settings.amqp_url.get_secret_value(), limits, handle, self._failures)
 
-    def _limits(self, queue: str) -> ConsumerSettings:
+    def _build_settings(self, queue: str) -> ConsumerSettings:
         limits = ConsumerSettings(
             queue,
             self.settings.prefetch,
-            body_bytes_max=lambda said, key: self.processor.limits.body_bytes_max(kind_of(said, key)),
+            body_bytes_max=self._find_body_limit,
         )
-        return replace(limits, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES) if queue in _SLOW else limits
+        if queue in _SLOW_QUEUES:
+            return replace(limits, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)
+        return limits
+
+    def _find_body_limit(self, properties: Mapping[str, Any], routing_key: str) -> int:
+        return self.processor.limits.body_bytes_max(kind_of(properties, routing_key))

@@ -17,20 +17,23 @@ from workers.settings import Settings
 
 async def check_disks(settings: Settings, roles: Collection[str], failures: Failures) -> int:
     """Report each folder that lacks space. Return 0, because there is never more to do."""
-    for name, fault in (await asyncio.to_thread(_faults, settings, roles)).items():
-        await failures.report(AlertKey("disk_full", name, failures.machine).text, fault)
+    problems = await asyncio.to_thread(_check_folders, settings, roles)
+    for name, problem in problems.items():
+        await failures.report(AlertKey("disk_full", name, failures.machine).text, problem)
     return 0
 
 
-def _faults(settings: Settings, roles: Collection[str]) -> dict[str, str | None]:
-    faults = {}
-    if not is_postgres(where := settings.store.get_secret_value()):
-        faults["sqlite"] = lack_of_space(Path(where).resolve().parent, "the database")
+def _check_folders(settings: Settings, roles: Collection[str]) -> dict[str, str | None]:
+    """Return the problem of each folder by the folder's name, or None if it has enough space."""
+    problems = {}
+    database_location = settings.store.get_secret_value()
+    if not is_postgres(database_location):
+        problems["sqlite"] = lack_of_space(Path(database_location).resolve().parent, "the database")
     if "relay" in roles and settings.transport == "folder":
-        faults["mail"] = lack_of_space(settings.mail_folder.absolute(), "the mail folder")
+        problems["mail"] = lack_of_space(settings.mail_folder.absolute(), "the mail folder")
     if "worker" in roles:
-        faults["temporary"] = lack_of_space(_temporary_folder(), "temporary files")
-    return faults
+        problems["temporary"] = lack_of_space(_temporary_folder(), "temporary files")
+    return problems
 
 
 def _temporary_folder() -> Path:

@@ -21,6 +21,7 @@ def _read_cpu_demand(pid: int) -> _CpuDemand:
     is_runnable = False
     with suppress(OSError):  # The process or one of its threads has ended.
         for thread in Path(f"/proc/{pid}/task").iterdir():
+            # The thread's state is the first field after its name, which is in parentheses.
             state = (thread / "stat").read_text().rpartition(")")[2].split()[0]
             is_runnable = is_runnable or state == "R"
             with suppress(FileNotFoundError):  # Not every kernel keeps these statistics.

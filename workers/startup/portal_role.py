@@ -1,4 +1,8 @@
-"""Run the portal from the settings of a site. The portal itself sees only its own few."""
+"""Start the web portal from the site's settings.
+
+The portal gets only the few settings that it needs. It has no database access, so it reports its health problems to the workers
+as messages, which become operator alerts.
+"""
 
 from __future__ import annotations
 
@@ -51,30 +55,39 @@ async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
 async def serving_portal(settings: Settings) -> AsyncIterator[None]:
     """Serve the portal while the block runs. If the server ends, the process stops. Raises as ``run_portal``."""
     refuse_open_portal(settings)
-    own, url = portal_settings(settings), settings.amqp_url.get_secret_value()
+    own_settings = portal_settings(settings)
+    url = settings.amqp_url.get_secret_value()
     certificate = load_certificate(settings.portal_certificate, "PMP_PORTAL_CERTIFICATE", now)
-    if fault := documents.condition_of(own.documents).other_fault:
-        raise Misconfigured(fault)
-    publisher = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS, sealing_key=own.sealing_key)
-    app = portal_app(Site(own, publisher, now))
-    if (listening := bound(settings.portal_listen, "portal")) is None:
+    # A full disk only raises an alert. Any other problem with the folder for uploaded documents prevents the start.
+    folder_problem = documents.condition_of(own_settings.documents).other_fault
+    if folder_problem:
+        raise Misconfigured(folder_problem)
+    publisher = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS, sealing_key=own_settings.sealing_key)
+    app = portal_app(Site(own_settings, publisher, now))
+    listening_socket = bound(settings.portal_listen, "portal")
+    if listening_socket is None:
         raise Misconfigured(f"The portal cannot open {settings.portal_listen} (PMP_PORTAL_LISTEN).")
-    # RabbitMQ closes the channel of a report that it refuses, so the pages must not share it.
+    # RabbitMQ closes the channel if it refuses a health report, so the pages must not share that connection.
     reporter = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS)
-    reports = _reports(reporter, own.documents, port=listening.getsockname()[1])
+    reports = _build_health_reports(reporter, own_settings.documents, port=listening_socket.getsockname()[1])
     async with AsyncExitStack() as stack:
         stack.push_async_callback(publisher.close)
         stack.push_async_callback(reporter.close)
         stopping = asyncio.Event()
-        works = {
-            "The portal": serve(app, listening, stopping, certificate=certificate.context if certificate else None),
-            "The portal's check": run_until(stopping, _check(own.documents, certificate, reports, stopping)),
+        tasks = {
+            "The portal": serve(
+                app, listening_socket, stopping, certificate=certificate.context if certificate else None
+            ),
+            "The portal's check": run_until(
+                stopping, _monitor_health(own_settings.documents, certificate, reports, stopping)
+            ),
         }
-        async with watching(works, stopping, lambda cause: reports.note(end_cause=cause)):
+        async with watching(tasks, stopping, lambda cause: reports.note(end_cause=cause)):
             yield
 
 
-def _reports(reporter: Publisher, folder: Path, *, port: int) -> Reports:
+def _build_health_reports(reporter: Publisher, folder: Path, *, port: int) -> Reports:
+    """Return the sender of health reports. A marker file remembers an open alert, so that it is resolved after a restart."""
     suffix = f"-portal-{port}"
     marker = folder / f".reported-{socket.gethostname()}{suffix}"
 
@@ -87,24 +100,28 @@ def _reports(reporter: Publisher, folder: Path, *, port: int) -> Reports:
     return Reports(reporter, now, suffix=suffix, is_reported=marker.exists(), note_reported=note_reported)
 
 
-async def _check(folder: Path, certificate: Certificate | None, reports: Reports, stopping: asyncio.Event) -> None:
+async def _monitor_health(
+    folder: Path, certificate: Certificate | None, reports: Reports, stopping: asyncio.Event
+) -> None:
+    """Periodically delete expired session files, and report problems with the disk, the folder and the TLS certificate."""
     while not stopping.is_set():
         await asyncio.to_thread(session_cache.sweep, folder, now())
         condition = await asyncio.to_thread(documents.condition_of, folder)
-        faults = (condition.other_fault, certificate.check() if certificate else None)
-        await reports.note(disk_fault=condition.disk_fault, server_fault=" ".join(filter(None, faults)) or None)
+        certificate_problem = certificate.check() if certificate else None
+        server_problems = " ".join(filter(None, (condition.other_fault, certificate_problem)))
+        await reports.note(disk_fault=condition.disk_fault, server_fault=server_problems or None)
         await wait_for_any(stopping, seconds=CHECK_SECONDS)
 
 
 def portal_settings(settings: Settings) -> PortalSettings:
-    """Return what the portal may know.
+    """Return the settings that the portal may see. The sealing key is the public key with which it encrypts passwords.
 
     Raises:
         Misconfigured: there is no sealing key.
     """
     if settings.portal_sealing_key:
-        key_id, text = settings.portal_sealing_key.split()
-        key = SealingKey(key_id, base64.b64decode(text))
+        key_id, encoded_key = settings.portal_sealing_key.split()
+        key = SealingKey(key_id, base64.b64decode(encoded_key))
     elif settings.sealing_keys:
         key = Vault(settings.private_keys()).sealing_key
     else:
@@ -114,34 +131,48 @@ def portal_settings(settings: Settings) -> PortalSettings:
         for name, ehr in settings.portal_ehrs.items()
     )
     return PortalSettings(
-        url=settings.portal_url.rstrip("/"), sealing_key=key, documents=settings.portal_documents,
-        zone=settings.programme.zone, programme_name=settings.programme_name, contact_email=settings.contact_email,
-        contact_phone=settings.contact_phone, forms_per_minute=settings.portal_forms_per_minute,
-        file_bytes_max=settings.file_bytes_max, announcement=settings.portal_announcement.strip(), ehrs=ehrs,
-    )  # fmt: skip
+        url=settings.portal_url.rstrip("/"),
+        sealing_key=key,
+        documents=settings.portal_documents,
+        zone=settings.programme.zone,
+        programme_name=settings.programme_name,
+        contact_email=settings.contact_email,
+        contact_phone=settings.contact_phone,
+        forms_per_minute=settings.portal_forms_per_minute,
+        file_bytes_max=settings.file_bytes_max,
+        announcement=settings.portal_announcement.strip(),
+        ehrs=ehrs,
+    )
 
 
 def refuse_open_portal(settings: Settings) -> None:
-    """Refuse to show the portal to other machines without TLS and a second factor.
+    """Refuse unsafe settings, such as a portal that other machines can reach without TLS and multi-factor authentication.
 
     Raises:
         Misconfigured: names the setting that is missing or wrong.
     """
     if not settings.portal_listen:
         raise Misconfigured("There is no portal, because PMP_PORTAL_LISTEN is empty.")
+    problem = _find_settings_problem(settings)
+    if problem:
+        raise Misconfigured(f"The portal cannot start like this. {problem}")
+
+
+def _find_settings_problem(settings: Settings) -> str | None:
+    """Return the first problem with the portal's settings, or None."""
     url = urlsplit(settings.portal_url)
-    is_open = not (is_loopback(settings.portal_listen) and is_loopback(url.netloc))
-    unencrypted = why_unencrypted(
+    if "portal_url" not in settings.model_fields_set:
+        return "Set PMP_PORTAL_URL to its address in browsers."
+    if url.path.strip("/"):
+        return "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."
+    encryption_problem = why_unencrypted(
         "portal", settings.portal_listen, settings.portal_certificate, url.geturl(), settings.unverified_hosts
     )
-    faults = [
-        ("portal_url" not in settings.model_fields_set, "Set PMP_PORTAL_URL to its address in browsers."),
-        (url.path.strip("/") != "", "PMP_PORTAL_URL must have no path. The portal needs a host name of its own."),
-        (bool(unencrypted), unencrypted),
-        (is_open and not settings.programme.second_factor_required, "Other machines can reach it, "
-         "so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."),
-        (bool(settings.portal_ehrs) and not all(map(find_spec, ("authlib", "httpx2"))), "PMP_PORTAL_EHRS needs more "
-         "libraries. In a clone of this project, run: pip install '.[oidc]'."),
-    ]  # fmt: skip
-    if why := [text for is_wrong, text in faults if is_wrong]:
-        raise Misconfigured(f"The portal cannot start like this. {why[0]}")
+    if encryption_problem:
+        return encryption_problem
+    is_local_only = is_loopback(settings.portal_listen) and is_loopback(url.netloc)
+    if not is_local_only and not settings.programme.second_factor_required:
+        return "Other machines can reach it, so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."
+    if settings.portal_ehrs and not (find_spec("authlib") and find_spec("httpx2")):
+        return "PMP_PORTAL_EHRS needs more libraries. In a clone of this project, run: pip install '.[oidc]'."
+    return None

@@ -1,4 +1,8 @@
-"""Open what all parts of a process share, and run its tasks until it stops."""
+"""Open the resources that all components of a process share, and run its tasks until it stops.
+
+The journal is an optional RabbitMQ stream that receives a change record for each commit, so that a database can be rebuilt from
+a backup and the journal. A service is a function that a background loop calls repeatedly.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,7 @@ from workers.settings import Settings
 log = structlog.get_logger("pmp")
 
 THREADS = 2
-"""For preparing messages. Hashing a password needs much memory, and so does parsing a file."""
+"""The number of threads that prepare messages. Hashing a password needs much memory, and so does parsing a file."""
 
 
 @dataclass(slots=True)
@@ -45,10 +49,15 @@ class Process:
     settings: Settings
     processor: Processor
     notes: NoteWriter
+    """Publishes change records to the journal."""
     watchdog: Watchdog
+    """Ends the process if a message takes too long."""
     failures: Failures
+    """Stores the failures of components, which become operator alerts."""
     pauses: Pauses
+    """Follows which components an operator has paused."""
     new_work: WakeSignal
+    """Is signaled after a commit that gives the relay or the projection something to do."""
     stopping: asyncio.Event
     stack: AsyncExitStack
     consumers: list[Consumer] = field(default_factory=list)
@@ -59,7 +68,7 @@ class Process:
         self._tasks.append(asyncio.create_task(work))
 
     def start_until_exit(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
-        """Run work that no stop waits for. It is cancelled after all other tasks. If it fails, the process stops."""
+        """Run work that no stop waits for. It is canceled after all other tasks. If it fails, the process stops."""
 
         def stop_if_failed(task: asyncio.Task[None]) -> None:
             if not task.cancelled() and task.exception() is not None:
@@ -75,14 +84,22 @@ class Process:
     def serve(
         self, name: str, run_once: Callable[[], Awaitable[int]], *, on_new_work: bool = False, poll_seconds: float = 1.0
     ) -> None:
-        """Start a service loop (``run_until_stopped``)."""
-        loop = partial(run_until_stopped, stopping=self.stopping, failures=self.failures, poll_seconds=poll_seconds)
-        self.start(loop(name, run_once, wake_signal=self.new_work if on_new_work else None))
+        """Start a loop that calls ``run_once`` until it returns 0, and then waits for ``poll_seconds`` or for new work."""
+        service_loop = run_until_stopped(
+            name,
+            run_once,
+            stopping=self.stopping,
+            failures=self.failures,
+            poll_seconds=poll_seconds,
+            wake_signal=self.new_work if on_new_work else None,
+        )
+        self.start(service_loop)
 
     async def begin(self, consumers: Iterable[Consumer]) -> None:
         """Start the consumers, unless they are paused, and the services of every process."""
-        self.pauses.consumers = self.consumers = list(consumers)
-        with suppress(Transient):  # then the first commit asks again
+        self.consumers = list(consumers)
+        self.pauses.consumers = self.consumers
+        with suppress(Transient):  # If this fails, the first commit tries again.
             await self.notes.flush()
         await self.pauses.run_once()
         for consumer in self.consumers:
@@ -91,7 +108,7 @@ class Process:
         if self.consumers:
             stalls = StallCheck(self.consumers, self.failures, management=management_of(self.settings))
             self.serve("stalls", stalls.run_once, poll_seconds=CHECK_SECONDS)
-        if self.notes.is_on is not False:
+        if self.notes.is_on is not False:  # None means that it is not known yet whether the broker has a journal.
             self.serve("journal", self.notes.run_once)
 
     async def until_done(self, drain_seconds: float) -> None:
@@ -102,8 +119,8 @@ class Process:
             self.stopping.set()
             for consumer in self.consumers:
                 consumer.stop()
-            _, late = await asyncio.wait(self._tasks, timeout=drain_seconds)
-            for task in late:
+            _, unfinished = await asyncio.wait(self._tasks, timeout=drain_seconds)
+            for task in unfinished:
                 log.warning("drain_deadline_passed")
                 task.cancel()
             for result in await asyncio.gather(*self._tasks, return_exceptions=True):
@@ -120,23 +137,30 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
     ``machine`` is the name under which failures are stored, if it is not this process's own.
 
     Raises:
-        Misconfigured: a kind has no handler, the store cannot be used, or the virtual host is another store's.
-        BrokerAway: the store is new, and the broker cannot tell whether it may be.
+        Misconfigured: a message kind has no handler, the database cannot be used, or RabbitMQ's virtual host belongs to another
+            database.
+        BrokerAway: the database is empty, and RabbitMQ is unavailable to confirm that no other database owns the virtual host.
     """
-    handlers(), sweeps()
-    settings.programme.holidays.get(now().date())  # computes the table of the year now, not in a transaction
-    opening, prepare = partial(open_store, settings), partial(_prepare, settings)
+    # Fill these caches now, so that no transaction has to.
+    handlers()
+    sweeps()
+    settings.programme.holidays.get(now().date())
+
+    connect = partial(open_store, settings)
+    prepare = partial(_prepare_store, settings)
     async with AsyncExitStack() as stack:
-        store = await stack.enter_async_context(migrated(opening, settings.store_patience_seconds, prepare))
+        store = await stack.enter_async_context(migrated(connect, settings.store_patience_seconds, prepare))
         threads = stack.enter_context(ThreadPoolExecutor(THREADS, thread_name_prefix="prepare"))
-        answers = PrivateAnswers(settings.amqp_url.get_secret_value(), legacy=settings.legacy_publishers)
-        stack.push_async_callback(answers.close)
-        notes, new_work = await stack.enter_async_context(_note_writer(settings, store)), WakeSignal()
+        # Replies that hold patient data are published directly, and never stored in the outbox.
+        private_replies = PrivateAnswers(settings.amqp_url.get_secret_value(), legacy=settings.legacy_publishers)
+        stack.push_async_callback(private_replies.close)
+        journal_writer = await stack.enter_async_context(_open_journal_writer(settings, store))
+        new_work = WakeSignal()
         processor = processor_of(settings, store, threads)
         yield Process(
             settings=settings,
-            processor=replace(processor, wake=new_work.send, send_privately=answers.send, notes=notes),
-            notes=notes,
+            processor=replace(processor, wake=new_work.send, send_privately=private_replies.send, notes=journal_writer),
+            notes=journal_writer,
             watchdog=stack.enter_context(Watchdog(settings.handler_seconds)),
             failures=Failures(store, now, machine or settings.machine),
             pauses=Pauses(store, ()),
@@ -157,7 +181,7 @@ def processor_of(settings: Settings, store: Store, threads: ThreadPoolExecutor) 
     )
 
 
-async def _prepare(settings: Settings, store: Store) -> None:
+async def _prepare_store(settings: Settings, store: Store) -> None:
     if url := settings.amqp_url.get_secret_value():
         async with aclosing(Ownership(store, url)) as ownership:
             await ownership.claim_at_start()
@@ -172,13 +196,13 @@ async def _load_secrets(settings: Settings, store: Store) -> None:
 
 
 @asynccontextmanager
-async def _note_writer(settings: Settings, store: Store) -> AsyncIterator[NoteWriter]:
+async def _open_journal_writer(settings: Settings, store: Store) -> AsyncIterator[NoteWriter]:
     url = settings.amqp_url.get_secret_value()
     journal = JournalNotes(url)
     try:
         writer = NoteWriter(store, settings.private_keys(), now, journal.send, is_on=None if url else False)
         yield writer
-        with suppress(Transient):  # the next process publishes it
+        with suppress(Transient):  # If this fails, the next process publishes the remaining records.
             if writer.is_on:
                 await writer.run_once()
     finally:

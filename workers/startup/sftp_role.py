@@ -1,4 +1,7 @@
-"""Run the SFTP server from the settings of a site. Importing this needs the extra ``sftp``."""
+"""Start the SFTP server from the site's settings. Importing this module needs the package's extra ``sftp``.
+
+An upload is first saved in the spool, a folder on disk. The spool publisher then sends it to RabbitMQ as the pharmacy's user.
+"""
 
 from __future__ import annotations
 
@@ -47,30 +50,42 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
     """Serve SFTP while the block runs, and provide the fingerprints of the host keys. Raises as ``run_sftp``."""
     if not settings.sftp_listen:
         raise Misconfigured("There is no SFTP server, because PMP_SFTP_LISTEN is empty.")
-    url, entered = settings.amqp_url.get_secret_value(), settings.sftp_clients
-    clients = {
-        login_of(login): KeyClient(client.user, [public_key(text, login) for text in client.keys])
-        for login, client in entered.items()
-    }
-    passwords = {client.user: client.password.get_secret_value() for client in entered.values()}
+    amqp_url = settings.amqp_url.get_secret_value()
+    key_clients = _load_key_clients(settings)
+    broker_passwords = {client.user: client.password.get_secret_value() for client in settings.sftp_clients.values()}
     async with AsyncExitStack() as stack:
         spool = stack.enter_context(opened_spool(settings.sftp_spool, settings.sftp_spool_bytes_max, now))
-        if (listening := bound(settings.sftp_listen, "sftp")) is None:
+        listening_socket = bound(settings.sftp_listen, "sftp")
+        if listening_socket is None:
             raise Misconfigured(f"The SFTP server cannot open {settings.sftp_listen} (PMP_SFTP_LISTEN).")
-        stack.enter_context(listening)
+        stack.enter_context(listening_socket)
         keys = await asyncio.to_thread(host_keys, settings.sftp_host_key)
-        logins, reporter = BrokerLogins(url, app_id="pmp-sftp"), Publisher(url, app_id="pmp-sftp", attempts_max=2)
+
+        # Start the spool publisher first. The stack then stops it last, after the server has accepted its last upload.
+        logins = BrokerLogins(amqp_url, app_id="pmp-sftp")
+        health_reporter = Publisher(amqp_url, app_id="pmp-sftp", attempts_max=2)
         stack.push_async_callback(logins.close)
-        stack.push_async_callback(reporter.close)
-        courier = Courier(spool, logins, passwords, reporter, now)
-        stopping, closing = asyncio.Event(), asyncio.Event()
-        sending = courier.run(lambda seconds: wait_for_any(stopping, seconds=seconds))
-        works = {"The SFTP server's courier": run_until(stopping, sending)}
-        await stack.enter_async_context(watching(works, stopping, courier.report_end))
-        stack.push_async_callback(courier.finish, _FINISH_SECONDS)
+        stack.push_async_callback(health_reporter.close)
+        spool_publisher = Courier(spool, logins, broker_passwords, health_reporter, now)
+        publisher_stopping = asyncio.Event()
+        publishing = spool_publisher.run(lambda seconds: wait_for_any(publisher_stopping, seconds=seconds))
+        publisher_tasks = {"The SFTP server's courier": run_until(publisher_stopping, publishing)}
+        await stack.enter_async_context(watching(publisher_tasks, publisher_stopping, spool_publisher.report_end))
+        stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)
+
         limits = Limits(file_bytes_max=settings.file_bytes_max)
-        intake = Intake(settings.programme.state.upper(), limits, spool, courier, now)
-        await stack.enter_async_context(listening_for_uploads(listening, intake, keys, clients))
-        works = {"The SFTP server": until_stopped_or_closed(listening, closing)}
-        await stack.enter_async_context(watching(works, closing, courier.report_end))
+        intake = Intake(settings.programme.state.upper(), limits, spool, spool_publisher, now)
+        await stack.enter_async_context(listening_for_uploads(listening_socket, intake, keys, key_clients))
+        server_stopping = asyncio.Event()
+        server_tasks = {"The SFTP server": until_stopped_or_closed(listening_socket, server_stopping)}
+        await stack.enter_async_context(watching(server_tasks, server_stopping, spool_publisher.report_end))
         yield [f"{key.get_algorithm()} {key.get_fingerprint()}" for key in keys]
+
+
+def _load_key_clients(settings: Settings) -> dict[str, KeyClient]:
+    """Return the clients that sign in with an SSH key, by their normalized login names."""
+    key_clients = {}
+    for login, client in settings.sftp_clients.items():
+        public_keys = [public_key(key_text, login) for key_text in client.keys]
+        key_clients[login_of(login)] = KeyClient(client.user, public_keys)
+    return key_clients

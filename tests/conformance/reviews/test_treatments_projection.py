@@ -253,7 +253,12 @@ async def test_a_store_that_goes_away_loses_nothing(pharmacy: Store) -> None:
 
 async def test_any_size_of_page_makes_the_same(pharmacy: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """Pages of one message, slices of two rows, one patient at once: the same rows as in one go."""
-    for name, size in (("_PAGE_RECORDS", 1), ("_BACKLOG_MAX", 5), ("_PATIENTS", 1), ("_MARKS", 1)):
+    for name, size in (
+        ("_PAGE_RECORDS", 1),
+        ("_BACKLOG_MAX", 5),
+        ("_PATIENTS_RECOMPUTED_AT_ONCE", 1),
+        ("_PATIENTS_FLAGGED_AT_ONCE", 1),
+    ):
         monkeypatch.setattr(module, name, size)
     monkeypatch.setattr(backlog, "_SLICE_MIN", 2)
     names = ("ROBIN", "KIM", "SAM", "BO")

@@ -19,11 +19,11 @@ class RecordedFailures:
         self.reports = []
         self.is_open = False
 
-    async def report(self, _part, fault):
+    async def report(self, _alert_key, fault):
         self.reports.append(fault)
         self.is_open = True
 
-    async def clear(self, _part):
+    async def clear(self, _alert_key):
         self.is_open = False
 
 
@@ -79,11 +79,11 @@ async def test_after_repeated_crashes_a_start_does_not_end_the_failure(crashes, 
     process.stopping.set()
     await task
 
-    parent._hear(State({}, is_ready=True))
-    await parent._check()
+    parent._handle_report(State({}, is_ready=True))
+    await parent._update_alert()
     assert process.failures.is_open == is_open
 
     monkeypatch.setattr(bulk_process, "_STABLE_SECONDS", 0.0)
-    parent._hear(State({}, is_ready=True))
-    await parent._check()
+    parent._handle_report(State({}, is_ready=True))
+    await parent._update_alert()
     assert not process.failures.is_open
