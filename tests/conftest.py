@@ -17,6 +17,7 @@ from hypothesis import HealthCheck, settings
 
 from handlers.patients.keys import use_secret
 from tests.helpers import forked
+from tests.helpers.compiled_templates import share_compiled_templates
 from tests.helpers.databases import create_tables
 from tests.helpers.declared import undeclared, watch_handlers
 from tests.helpers.postgres import Database, postgres_with_template
@@ -52,6 +53,7 @@ for name, examples in (("short", 50), ("long", 2000)):
 settings.load_profile("short")
 use_secret("")  # Tests make keys when they are collected.
 watch_handlers()
+share_compiled_templates()
 
 
 def pytest_collection_modifyitems(items):
