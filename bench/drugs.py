@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from bench.state import person
-from handlers.drugs.products import complete_drug, is_identified
+from handlers.drugs.derived_fields import complete_drug, is_identified
 from messages.history_report import HistoryReport
 from store.contract import Store
 from store.dispensing import drugs

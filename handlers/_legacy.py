@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.accounts.current_password import compare_unless_locked
@@ -16,6 +16,7 @@ from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import build_indicators, rounded_mme
 from handlers.outcomes import Refuse
 from handlers.patients.blocking_keys import BlockingKeyScan, hash_identity_numbers, read_phone, scan_for_blocking_keys
+from handlers.patients.comparison_levels import middle_names_conflict
 from handlers.patients.duplicates import Comparison, plan_writes
 from handlers.patients.matches import Match
 from handlers.patients.matching import (
@@ -31,7 +32,6 @@ from handlers.patients.matching import (
     birth_date_points,
     score_animal,
 )
-from handlers.patients.model import middle_names_conflict
 from handlers.patients.namesakes import ParsedRecord, Traits, select_distinct_records
 from handlers.patients.normalization import read_identity
 from handlers.patients.rekeying import _PAGE_RECORDS, Moves, _moves_in
@@ -56,6 +56,7 @@ from store._legacy import page_end, whole_messages
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
+from store.dispensing.dispensers import Dispenser, Report
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 from store.operations import unprocessed
 from store.patients.identities import Identity
@@ -280,3 +281,11 @@ def make_confirmation_link(_: AccountEmailChangeRequested, context: PrepareConte
 async def with_backlog(tx: Transaction, complete_to: datetime | None) -> datetime | None:
     """Return from when on records may be missing, or None. A file in the backlog may have further fills."""
     return min(filter(None, (complete_to, await unprocessed.oldest_at(tx))), default=None)
+
+
+def report_of(known: Dispenser, *, made_on: date, last_on: str, today: date) -> Report:
+    """Return up to which day a dispenser has reported with one submission."""
+    if known.kind == "veterinarian":
+        return Report(known.dispenser, made_on.isoformat(), today.isoformat())
+    day_before = (made_on - timedelta(days=1)).isoformat()
+    return Report(known.dispenser, max(day_before, last_on), today.isoformat())

@@ -16,8 +16,8 @@ from handlers.program.dates import is_business_day, next_business_day
 from handlers.program.policy import Policy
 from store.contract import Transaction
 from store.dispensing import dispensers
-from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period, Report
 from store.dispensing.dispensers import Kind as DispenserKind
+from store.dispensing.dispensers import OverdueDispenser, Period
 from store.operations import unprocessed
 
 KIND_OF_TYPE: Mapping[str, DispenserKind] = MappingProxyType({"07": "veterinarian"})
@@ -79,14 +79,6 @@ def business_days_overdue(due: date, today: date, policy: Policy, exempt: Sequen
     days = (due + timedelta(days=number) for number in range(1, (today - due).days + 1))
     business_days = (day for day in days if is_business_day(day, policy))
     return sum(not any(begins <= day <= ends for begins, ends in exempt) for day in business_days)
-
-
-def build_report(dispenser: Dispenser, *, made_on: date, last_on: str, today: date) -> Report:
-    """Return up to which day a dispenser has reported with one submission."""
-    if dispenser.kind == "veterinarian":
-        return Report(dispenser.dispenser, made_on.isoformat(), today.isoformat())
-    day_before = (made_on - timedelta(days=1)).isoformat()
-    return Report(dispenser.dispenser, max(day_before, last_on), today.isoformat())
 
 
 @dataclass(frozen=True, slots=True)

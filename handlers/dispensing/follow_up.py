@@ -26,14 +26,9 @@ async def update_deadlines(
     """Record which days each pharmacy has reported now. Failed files, tests and voids of a transaction cover none."""
     if read.report.form not in ("records", "zero_report"):
         return
-    dispensed_on: dict[int, set[date]] = defaultdict(set)
-    for run in read.runs:
-        if run.status == "new":
-            days = {detail.dispensed_on for detail in run.details}
-            dispensed_on[run.pharmacy].update(map(date.fromisoformat, days))
-    zero_periods: dict[int, list[Period]] = defaultdict(list)
-    for zero in read.zero_reports:
-        zero_periods[zero.pharmacy].append((date.fromisoformat(zero.begins_on), date.fromisoformat(zero.ends_on)))
+    # Both are indexed by the position of a pharmacy's block in the submission.
+    dispensed_on = _collect_dispensing_days(read)
+    zero_periods = _collect_zero_periods(read)
 
     made_on = context.policy.local_date(as_moment(read.created_at))
     is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
@@ -51,6 +46,25 @@ async def update_deadlines(
         )
         reported_by_dispenser.append(DispenserSubmission(context, dispenser, reported))
     await record_coverage(reported_by_dispenser)
+
+
+def _collect_dispensing_days(submission: ParsedSubmission) -> defaultdict[int, set[date]]:
+    """Return the days of each pharmacy's new records. A run is a series of records with the same pharmacy and status."""
+    days_by_pharmacy: defaultdict[int, set[date]] = defaultdict(set)
+    for run in submission.runs:
+        if run.status == "new":
+            days = {detail.dispensed_on for detail in run.details}
+            days_by_pharmacy[run.pharmacy].update(map(date.fromisoformat, days))
+    return days_by_pharmacy
+
+
+def _collect_zero_periods(submission: ParsedSubmission) -> defaultdict[int, list[Period]]:
+    """Return the periods in which each pharmacy says that it dispensed nothing."""
+    periods_by_pharmacy: defaultdict[int, list[Period]] = defaultdict(list)
+    for zero_report in submission.zero_reports:
+        period = (date.fromisoformat(zero_report.begins_on), date.fromisoformat(zero_report.ends_on))
+        periods_by_pharmacy[zero_report.pharmacy].append(period)
+    return periods_by_pharmacy
 
 
 def _group_blocks_by_dispenser(

@@ -29,9 +29,9 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from handlers.drugs.amounts import LabelStrength, format_decimal
+from handlers.drugs.derived_fields import complete_drug
 from handlers.drugs.forms import infer_quantity_unit
 from handlers.drugs.ingredients import load_mme_factors, load_mme_tables, parse_ingredient_strengths
-from handlers.drugs.products import complete_drug
 from handlers.drugs.substances import find_substances, split_words
 from store.dispensing.drugs import Amount, Drug
 

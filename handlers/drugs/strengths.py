@@ -11,9 +11,9 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
+from handlers.drugs.derived_fields import complete_drug
 from handlers.drugs.forms import infer_quantity_unit
 from handlers.drugs.ingredients import compute_mme_per_unit, load_mme_factors
-from handlers.drugs.products import complete_drug
 from handlers.drugs.table import normalize_package_or_product_code
 from messages.errors import FieldFault, Invalid
 from messages.files.tables import Layout, Row, Table

@@ -12,13 +12,13 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from handlers.drugs.derived_fields import read_schedule
 from handlers.drugs.products import (
     Classification,
     WrongValue,
     classify_bulk_product,
     classify_operator_entry,
     classify_product,
-    read_schedule,
 )
 from messages.errors import Invalid
 from messages.files.tables import Layout, Row, Table, all_faults, fault, not_whole

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import date
 from typing import Final
 
-from handlers.drugs.products import is_buprenorphine, is_gabapentinoid
+from handlers.drugs.derived_fields import is_buprenorphine, is_gabapentinoid
 from handlers.history.supplies import Dispensed
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.unprojected_records import UnprojectedRecords

@@ -22,10 +22,13 @@ from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPati
 from messages.values.identifiers import NCPDP_LENGTH
 from store.contract import Transaction
 from store.dispensing import dispensers, registrants
-from store.dispensing.registrants import written_address
+from store.dispensing.dispensers import Dispenser
+from store.dispensing.registrants import Registrant, written_address
 
 IdentityKey = tuple[str, str, str, str, str, str | None]
 """The key of an identity: last name, first name, birth date, ZIP code, middle name, and an animal's name or None."""
+
+_NO_SELF_REPORT: Final = Registrant(number="", dea="", npi="", name="", phone="", address="")
 
 # The ASAP codes of the patient's and the prescriber's fields.
 _PATIENT_MIDDLE_NAME: Final = "PAT09"
@@ -188,21 +191,36 @@ async def load_pharmacies(tx: Transaction, found: Sequence[Dispensed]) -> dict[s
     register = await dispensers.by_number(tx, identifiers) or {}
     pharmacies = {}
     for number, identifier in enumerate(identifiers, start=1):
-        reported = self_reported.get(identifier)
-        registered = register.get(identifier)
-        fallback_ncpdp = identifier if len(identifier) == NCPDP_LENGTH else None
-        reported_through = registered.covered_to if registered else None
-        pharmacies[identifier] = Pharmacy(
-            no=number,
-            name=(reported and reported.name) or (registered and registered.name) or f"Pharmacy {identifier}",
-            phone=reported.phone if reported else "",
-            address=reported.address if reported else "",
-            dea=(reported and reported.dea) or (registered and registered.dea) or None,
-            npi=(reported and reported.npi) or (registered and registered.npi) or None,
-            ncpdp=(registered and registered.ncpdp) or fallback_ncpdp,
-            reported_to=date.fromisoformat(reported_through) if reported_through else None,
+        pharmacies[identifier] = _describe_pharmacy(
+            number, identifier, self_reported.get(identifier, _NO_SELF_REPORT), register.get(identifier)
         )
     return pharmacies
+
+
+def _describe_pharmacy(number: int, identifier: str, reported: Registrant, registered: Dispenser | None) -> Pharmacy:
+    """Return a pharmacy's entry in a report. The register fills in what the pharmacy did not report about itself."""
+    name = reported.name
+    dea = reported.dea
+    npi = reported.npi
+    ncpdp = identifier if len(identifier) == NCPDP_LENGTH else None
+    reported_through = None
+    if registered is not None:
+        name = name or registered.name
+        dea = dea or registered.dea
+        npi = npi or registered.npi
+        ncpdp = registered.ncpdp or ncpdp
+        if registered.covered_to:
+            reported_through = date.fromisoformat(registered.covered_to)
+    return Pharmacy(
+        no=number,
+        name=name or f"Pharmacy {identifier}",
+        phone=reported.phone,
+        address=reported.address,
+        dea=dea or None,
+        npi=npi or None,
+        ncpdp=ncpdp,
+        reported_to=reported_through,
+    )
 
 
 async def adjust_reporting_dates(

@@ -13,7 +13,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from handlers.drugs.products import is_buprenorphine
+from handlers.drugs.derived_fields import is_buprenorphine
 from handlers.measures.quarters import Quarter
 from handlers.patients.namesakes import read_animal_name
 from handlers.patients.originals import Original, read_original

@@ -13,7 +13,7 @@ from typing import Final
 
 from jellyfish import jaro_winkler_similarity
 
-from handlers.patients.model import are_nicknames
+from handlers.patients.comparison_levels import are_nicknames
 from handlers.patients.names import name_words, surname
 from store.patients.identities import Identity
 

@@ -29,15 +29,21 @@ administrator's decision overrides the model. ``docs/matching.md`` has the full 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import cache, lru_cache
+from functools import cache
 from itertools import starmap
 from math import log2
 from typing import Final, Literal, NamedTuple
 
-from jellyfish import damerau_levenshtein_distance, jaro_winkler_similarity
-from nicknames import NickNamer
+from handlers.patients.comparison_levels import (
+    compare_birth_dates,
+    compare_first_name,
+    compare_middle_names,
+    compare_name,
+    differ_by_typo,
+    prepare_name,
+)
 
 Likeness = Literal["none", "weak", "probable", "same"]
 _LIKENESSES: Final = ("none", "weak", "probable", "same")
@@ -75,14 +81,6 @@ _STRANGER_GAIN_IN_SAME_ZIP: Final = 17
 _STRANGER_GAIN_ELSEWHERE: Final = 10
 _RELATIVE_GAIN: Final = 9
 
-_UNRELATED_SIMILARITY: Final = 0.7
-"""Two typing errors never bring the Jaro-Winkler similarity of two names below this."""
-_SIMILAR_SIMILARITY: Final = 0.88
-_ONE_TYPO_LETTERS_MIN: Final = 4
-"""In a shorter name, one different letter makes another name."""
-_TWO_TYPOS_LETTERS_MIN: Final = 5
-_GENERATION_YEARS: Final = 15
-_PLACEHOLDER_NAMES: Final = frozenset({"", "fnu", "lnu", "nfn", "unk", "unknown"})
 _SEXES: Final = frozenset({"F", "M"})
 
 _WEIGHTS: Final[Mapping[str, Mapping[str, tuple[int, int]]]] = {
@@ -312,11 +310,11 @@ def compare(form: NameVariant, other: NameVariant, counts: ValueFrequencies) -> 
     """Return how well two name variants match. Their order does not matter."""
     # This runs for hundreds of candidates in each search, so missing values are handled here without a call.
     last, first, name_bits = _compare_names(form, other, counts)
-    birth = _compare_birth_dates(form.born_on, other.born_on)
+    birth = compare_birth_dates(form.born_on, other.born_on)
     sex = ""
     if form.sex in _SEXES and other.sex in _SEXES:
         sex = "equal" if form.sex == other.sex else "other"
-    middle = _compare_middle_names(form.middle, other.middle) if form.middle and other.middle else ""
+    middle = compare_middle_names(form.middle, other.middle) if form.middle and other.middle else ""
     suffix = "" if form.generation == other.generation else _compare_unequal_suffixes(form, other)
     number = _compare_numbers(form, other) if form.numbers and other.numbers else ""
     levels = (last, first, birth, sex, middle, suffix, number)
@@ -369,33 +367,6 @@ def may_reach(verdict: ComparisonResult, likeness: Literal["weak", "probable"]) 
     return best_stranger >= PROBABLE_BITS and best_relative >= PROBABLE_BITS
 
 
-@dataclass(frozen=True, slots=True)
-class _Name:
-    """A first or last name, with precomputed values that make comparing it fast."""
-
-    words: tuple[str, ...]
-    text: str
-    """The words joined without spaces."""
-    letters: int
-    """A bit mask of the letters that occur in the name."""
-    full_names: frozenset[str]
-    """The names for which the first word is a nickname, such as "robert" for "bob"."""
-    features: frozenset[str]
-    """The words, the full names, the first letter and the last two letters.
-
-    Two names at a close level always share a feature, because one typing error cannot change both ends.
-    """
-
-
-@lru_cache(maxsize=16_384)
-def _prepare_name(words: tuple[str, ...]) -> _Name:
-    text = "".join(words)
-    full_names = frozenset(_load_nicknames().canonicals_of(words[0]) if words else ())
-    letters = sum({1 << (ord(letter) % 128) for letter in text})  # The letters of one alphabet get different bits.
-    features = full_names.union(words, (text[:1], text[-2:]))
-    return _Name(words, text, letters, full_names, features)
-
-
 def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequencies) -> tuple[str, str, float]:
     """Return the level of the last names, the level of the first names, and the weight of their rarity.
 
@@ -404,12 +375,12 @@ def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequenci
     """
     if form.last > other.last:  # Either record may be the swapped one, and the argument order must not decide which.
         form, other = other, form
-    last = _prepare_name(form.last)
-    first = _prepare_name(form.first)
-    other_last = _prepare_name(other.last)
-    other_first = _prepare_name(other.first)
-    last_level = _compare_name(last, other_last)
-    first_level = _compare_first_name(first, other_first)
+    last = prepare_name(form.last)
+    first = prepare_name(form.first)
+    other_last = prepare_name(other.last)
+    other_first = prepare_name(other.first)
+    last_level = compare_name(last, other_last)
+    first_level = compare_first_name(first, other_first)
     bits = 0.0
 
     may_be_swapped = not (
@@ -419,10 +390,10 @@ def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequenci
         is_exact_swap = last.text == other_first.text and first.text == other_last.text and last.text != first.text
         is_neither_close = last_level not in _CLOSE_LEVELS and first_level not in _CLOSE_LEVELS
         if is_exact_swap or is_neither_close:
-            if _compare_first_name(last, other_first) == "nickname":  # Then these two are the real first names.
+            if compare_first_name(last, other_first) == "nickname":  # Then these two are the real first names.
                 last, other_last = other_last, last
                 first, other_first = other_first, first
-            crosswise_levels = _compare_name(last, other_first), _compare_first_name(first, other_last)
+            crosswise_levels = compare_name(last, other_first), compare_first_name(first, other_last)
             if not _CLOSE_LEVELS.isdisjoint(crosswise_levels):
                 last_level, first_level = crosswise_levels
                 other_last, other_first = other_first, other_last
@@ -435,122 +406,6 @@ def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequenci
     elif first_level == "other" and (form.first[0] in other.middle or other.first[0] in form.middle):
         first_level = "middle"
     return last_level, first_level, bits
-
-
-def _compare_name(name: _Name, other: _Name) -> str:
-    """Return the level of two names, without considering nicknames."""
-    text = name.text
-    other_text = other.text
-    if text == other_text:
-        return "equal"
-    if text in _PLACEHOLDER_NAMES or other_text in _PLACEHOLDER_NAMES:
-        return ""
-    has_double_name = len(name.words) + len(other.words) > 2
-    if has_double_name and any(len(word) > 1 and word in other.words for word in name.words):
-        return "word"
-    # String distances are slow, and this rules out most strangers: two typing errors change at most four letters.
-    if text[0] != other_text[0] and (name.letters ^ other.letters).bit_count() > 4:
-        return "other"
-    return _compare_spelling(text, other_text)
-
-
-def _compare_spelling(text: str, other: str) -> str:
-    if len(text) == 1 or len(other) == 1:
-        return "initial" if text[0] == other[0] else "other"
-    similarity = jaro_winkler_similarity(text, other)
-    if similarity < _UNRELATED_SIMILARITY:
-        return "other"
-    shorter, longer = sorted((len(text), len(other)))
-    typos = damerau_levenshtein_distance(text, other)
-    if typos == 1 and longer >= _ONE_TYPO_LETTERS_MIN:
-        return "slip"
-    if similarity >= _SIMILAR_SIMILARITY or (typos == 2 and shorter >= _TWO_TYPOS_LETTERS_MIN):
-        return "similar"
-    return "other"
-
-
-def _compare_first_name(name: _Name, other: _Name) -> str:
-    level = _compare_name(name, other)
-    if level in ("equal", "word", ""):
-        return level
-    if name.words[0] in other.full_names or other.words[0] in name.full_names:
-        return "nickname"
-    if level == "slip" or name.full_names.isdisjoint(other.full_names):
-        return level
-    return "similar"  # They are two nicknames for the same full name.
-
-
-@cache
-def _load_nicknames() -> NickNamer:
-    return NickNamer()
-
-
-def are_nicknames(name: str, other: str) -> bool:
-    """Return whether two words are the same name, a name and its nickname, or two nicknames for one name."""
-    names = {name, *_prepare_name((name,)).full_names}
-    other_names = {other, *_prepare_name((other,)).full_names}
-    return not names.isdisjoint(other_names)
-
-
-def _differ_by_typo(text: str, other: str) -> bool:
-    """Return whether two unequal strings differ by one wrong, added or missing character, or by two swapped neighbors."""
-    if len(text) > 2 and text[0] != other[:1] and text[-1] != other[-1:]:  # One typo cannot change both ends.
-        return False
-    pairs = enumerate(zip(text, other, strict=False))
-    first_difference = next((index for index, (char, other_char) in pairs if char != other_char), None)
-    if first_difference is None:
-        return abs(len(text) - len(other)) == 1
-    rest = text[first_difference:]
-    other_rest = other[first_difference:]
-    if rest[:2] == other_rest[1::-1] and rest[2:] == other_rest[2:]:  # Two neighbors are swapped.
-        return True
-    if rest[1:] in (other_rest[1:], other_rest):  # A character is wrong or added.
-        return True
-    return rest == other_rest[1:]  # A character is missing.
-
-
-def _compare_birth_dates(born_on: str, other: str) -> str:
-    if born_on == other:
-        return "equal"
-    year, month, day = born_on.split("-")
-    other_year, other_month, other_day = other.split("-")
-    has_same_birthday = month == other_month and day == other_day
-    if abs(int(year) - int(other_year)) >= _GENERATION_YEARS:
-        return "birthday" if has_same_birthday else "generation"
-    is_swapped = year == other_year and month == other_day and day == other_month
-    if is_swapped or _differ_by_typo(year + month + day, other_year + other_month + other_day):
-        return "slip"
-    if has_same_birthday or (year == other_year and (month == other_month or day == other_day)):
-        return "part"
-    return "other"
-
-
-def middle_names_conflict(words: Sequence[str], other: Sequence[str]) -> bool:
-    """Return whether the words of two middle names contradict each other.
-
-    A missing name, a matching initial, or one of two middle names is not a contradiction.
-    """
-    if "".join(words) == "".join(other):
-        return False
-    shorter, longer = sorted((words, other), key=len)
-    for word in shorter:
-        has_counterpart = any(word in (candidate, candidate[0]) or candidate == word[0] for candidate in longer)
-        if not has_counterpart:
-            return True
-    return False
-
-
-def _compare_middle_names(words: tuple[str, ...], other_words: tuple[str, ...]) -> str:
-    name = "".join(words)
-    other = "".join(other_words)
-    if name == other:
-        return "equal" if len(name) > 1 else "fitting"
-    if len(name) == len(other) == 1:
-        return "other"
-    if not middle_names_conflict(words, other_words):
-        return "fitting"
-    is_long_enough = max(len(name), len(other)) >= _ONE_TYPO_LETTERS_MIN
-    return "slip" if is_long_enough and _differ_by_typo(name, other) else "other"
 
 
 def _compare_unequal_suffixes(form: NameVariant, other: NameVariant) -> str:
@@ -568,7 +423,7 @@ def _compare_numbers(form: NameVariant, other: NameVariant) -> str:
     conflicts = _find_conflicting_numbers(form, other)
     if not conflicts:
         return ""
-    return "slip" if any(starmap(_differ_by_typo, conflicts)) else "other"
+    return "slip" if any(starmap(differ_by_typo, conflicts)) else "other"
 
 
 def _find_conflicting_numbers(form: NameVariant, other: NameVariant) -> list[tuple[str, str]]:
@@ -613,4 +468,4 @@ def _is_next_door(street: str, other: str) -> bool:
     """Return whether two addresses differ only in the house number, or by one typing error."""
     _, _, street_name = street.partition(" ")
     _, _, other_street_name = other.partition(" ")
-    return street_name == other_street_name or _differ_by_typo(street, other)
+    return street_name == other_street_name or differ_by_typo(street, other)

@@ -1,4 +1,9 @@
-"""Read what only the text of a record as it was sent still has: addresses, phones, the day sold (rule 50)."""
+"""Read fields from a record's original text, such as addresses, phone numbers and the date sold (rule 50).
+
+The database has columns only for the most important fields, and also keeps each record exactly as it was sent. That text is
+either JSON or a run of ASAP segments, such as ``PAT*…*DOE*JANE~DSP*00*12345*…~PRE*…``. A segment has a three-letter name and
+numbered fields, so ``PAT12`` is field 12 of the patient segment. Callers use these ASAP field IDs for both formats.
+"""
 
 from __future__ import annotations
 
@@ -18,93 +23,121 @@ from messages.values.typed import read_date
 Original = Callable[[str], str]
 """A function that returns the plain value of an ASAP field, such as ``PAT12``. It is empty if the record does not have it."""
 _SEGMENTS: Final = ("PAT", "DSP", "PRE")
+_SEPARATOR: Final = slice(3, 4)
+"""Where the text has its field separator: right after the name of the first segment."""
 _DATES: Final = frozenset({"PAT18", "DSP03", "DSP05", "DSP17", "AIR12", "AIR26"})
 
 
 def read_original(text: str) -> Original:
-    """Return the fields of a record, which came in an ASAP file or as JSON."""
-    return _read(text, _SEGMENTS)
+    """Return a reader for the patient, dispensing and prescriber fields of a record."""
+    return _build_reader(text, _SEGMENTS)
 
 
 def read_whole_original(text: str) -> Original:
-    """Return the fields of a record with those of AIR, which no report needs."""
-    return _read(text, (*_SEGMENTS, "AIR"))
-
-
-def _read(text: str, names: Sequence[str]) -> Original:
-    if text.startswith("{"):
-        return _fields_of_json(json.loads(text))
-    segments = {fields[0]: fields for fields in _segments(text) if fields[0] in names}
-    return lambda field: _of_segment(segments.get(_place_of(field)[0], ()), field)
-
-
-def _segments(text: str) -> list[list[str]]:
-    separator = text[3:4]
-    terminator = _terminator(text, f"DSP{separator}")
-    if ESCAPE in text:
-        escapes = Escapes(separator, terminator)
-        pieces = escapes.hide(text.encode(), UTF_8).decode().split(terminator)
-        segments = [[escapes.meant(field) for field in piece.split(separator)] for piece in pieces]
-        if not _is_shifted({fields[0]: fields for fields in segments}):
-            return segments
-    return [piece.split(separator) for piece in text.split(terminator)]
-
-
-def _is_shifted(segments: Mapping[str, Sequence[str]]) -> bool:
-    """Return whether reading escapes moved required fields. Earlier releases knew none, and stored values that end in a caret."""
-    born_on, filled_on, prescriber = (
-        _of_segment(segments.get(one[:3], ()), one) for one in ("PAT18", "DSP05", "PRE06")
-    )
-    return not (iso_date(born_on) and iso_date(filled_on) and prescriber)
-
-
-@cache
-def _place_of(field: str) -> tuple[str, int]:
-    return field[:3], int(field[3:])
-
-
-def patient_text(text: str) -> str:
-    """Return a part of a record that has all fields of the patient. Records in which it is equal need to be read only once."""
-    is_json = text.startswith("{")
-    end = text.find('"prescriber":', text.find('"patient":')) if is_json else text.rfind(f"DSP{text[3:4]}")
-    return text[:end] if end > 0 else text
+    """Return a reader that also has the additional information (AIR) segment, which no patient report needs."""
+    return _build_reader(text, (*_SEGMENTS, "AIR"))
 
 
 def read_ingredients(text: str) -> list[Original]:
-    """Return the fields of each ingredient of a compound, such as ``CDI04``."""
-    if text.startswith("{"):
-        return [partial(_of_json_ingredient, one) for one in json.loads(text).get("ingredients") or ()]
-    ingredients = (fields for fields in _segments(text) if fields[0] == "CDI" and "".join(fields[1:]).strip(BLANKS))
-    return [partial(_of_segment, fields) for fields in ingredients]
+    """Return a reader for each ingredient of a compound, with fields such as ``CDI04``."""
+    if _is_json(text):
+        ingredients = json.loads(text).get("ingredients") or ()
+        return [partial(_read_json_ingredient_field, ingredient) for ingredient in ingredients]
+    readers: list[Original] = []
+    for segment in _split_segments(text):
+        segment_name, *values = segment
+        if segment_name == "CDI" and "".join(values).strip(BLANKS):
+            readers.append(partial(_read_segment_field, segment))
+    return readers
 
 
-def _of_segment(fields: Sequence[str], field: str) -> str:
-    position = _place_of(field)[1]
-    return plain_value(field, fields[position].strip()) if position < len(fields) else ""
+def patient_text(text: str) -> str:
+    """Return the start of a record, through the patient's fields. It is a cache key, so that equal patients are read once."""
+    if _is_json(text):
+        end = text.find('"prescriber":', text.find('"patient":'))
+    else:
+        end = text.rfind(f"DSP{text[_SEPARATOR]}")
+    return text[:end] if end > 0 else text
 
 
-def _of_json_ingredient(ingredient: Mapping[str, Any], field: str) -> str:
-    return plain_value(field, str(ingredient.get(JSON_NAMES[field].rpartition(".")[2]) or "").strip())
+def _is_json(text: str) -> bool:
+    return text.startswith("{")
 
 
-def _fields_of_json(record: Mapping[str, Any]) -> Original:
-    def value(field: str) -> str:
-        found: Any = record
-        for name in JSON_NAMES[field].split("."):
-            found = found.get(name)
-            if found is None:
-                return ""
-        if field in _DATES:
-            with suppress(ValueError):
-                return read_date(str(found)).isoformat()
-        return plain_value(field, str(found).strip())
-
-    return value
+def _build_reader(text: str, segment_names: Sequence[str]) -> Original:
+    if _is_json(text):
+        return partial(_read_json_field, json.loads(text))
+    segments_by_name = {segment[0]: segment for segment in _split_segments(text) if segment[0] in segment_names}
+    return partial(_read_asap_field, segments_by_name)
 
 
-def _terminator(text: str, dispensing: str) -> str:
-    """Return the character before the DSP segment. No name or address has it, because a file may not contain it there."""
-    at = text.find(dispensing, 4)
-    while at > 0 and (text[at - 1].isalnum() or text[at - 1] in f" {text[3]}"):
-        at = text.find(dispensing, at + 1)
-    return text[at - 1] if at > 0 else "\n"
+def _split_segments(text: str) -> list[list[str]]:
+    """Return each ASAP segment as a list of its name and its fields."""
+    separator = text[_SEPARATOR]
+    terminator = _find_terminator(text, separator)
+    if ESCAPE in text:
+        # Escaped delimiters are hidden before splitting, and then restored in each field.
+        escapes = Escapes(separator, terminator)
+        segment_texts = escapes.hide(text.encode(), UTF_8).decode().split(terminator)
+        segments = [[escapes.meant(field) for field in segment.split(separator)] for segment in segment_texts]
+        if _has_required_fields(segments):
+            return segments
+        # Earlier releases knew no escapes, and stored values that end in a caret. Reading that as an escape shifts the fields.
+    return [segment.split(separator) for segment in text.split(terminator)]
+
+
+def _has_required_fields(segments: Sequence[Sequence[str]]) -> bool:
+    """Return whether one required field of each main segment is in its place."""
+    segments_by_name = {segment[0]: segment for segment in segments}
+    born_on = _read_asap_field(segments_by_name, "PAT18")
+    filled_on = _read_asap_field(segments_by_name, "DSP05")
+    prescriber_first_name = _read_asap_field(segments_by_name, "PRE06")
+    return bool(iso_date(born_on) and iso_date(filled_on) and prescriber_first_name)
+
+
+@cache
+def _split_field_id(field: str) -> tuple[str, int]:
+    """Return ``("PAT", 12)`` for ``PAT12``."""
+    return field[:3], int(field[3:])
+
+
+def _read_asap_field(segments_by_name: Mapping[str, Sequence[str]], field: str) -> str:
+    segment_name, _position = _split_field_id(field)
+    return _read_segment_field(segments_by_name.get(segment_name, ()), field)
+
+
+def _read_segment_field(segment: Sequence[str], field: str) -> str:
+    _segment_name, position = _split_field_id(field)
+    return plain_value(field, segment[position].strip()) if position < len(segment) else ""
+
+
+def _read_json_ingredient_field(ingredient: Mapping[str, Any], field: str) -> str:
+    _, _, json_name = JSON_NAMES[field].rpartition(".")
+    return plain_value(field, str(ingredient.get(json_name) or "").strip())
+
+
+def _read_json_field(record: Mapping[str, Any], field: str) -> str:
+    value: Any = record
+    for name in JSON_NAMES[field].split("."):  # The JSON name is a path, such as ``patient.address``.
+        value = value.get(name)
+        if value is None:
+            return ""
+    if field in _DATES:
+        with suppress(ValueError):
+            return read_date(str(value)).isoformat()
+    return plain_value(field, str(value).strip())
+
+
+def _find_terminator(text: str, separator: str) -> str:
+    """Return the character that ends segments, which is the one before the DSP segment.
+
+    A name or an address may also end in "DSP". But there, a letter, a digit, a space or a separator comes before it.
+    """
+    segment_start = f"DSP{separator}"
+    index = text.find(segment_start, _SEPARATOR.stop)
+    while index > 0:
+        previous_char = text[index - 1]
+        if not previous_char.isalnum() and previous_char not in (" ", separator):
+            return previous_char
+        index = text.find(segment_start, index + 1)
+    return "\n"

@@ -28,11 +28,12 @@ from datetime import datetime
 from typing import Final
 
 from handlers.patients.candidates import Candidates, best_first, collect_identities
+from handlers.patients.comparison_levels import middle_names_conflict
 from handlers.patients.hints import Hints
 from handlers.patients.keys import KEY_DIGITS, hash_id_suffix, short_zip
 from handlers.patients.matches import Match, build_match
 from handlers.patients.matching import POINTS_MIN, Names, PatientQuery, is_exact_match, score_animal
-from handlers.patients.model import LISTED_BITS, ComparisonResult, NameVariant, compare, middle_names_conflict
+from handlers.patients.model import LISTED_BITS, ComparisonResult, NameVariant, compare
 from handlers.patients.name_variants import build_index_variant, build_name_variant
 from handlers.patients.names import parse_generation
 from handlers.patients.namesakes import ParsedRecord, middle_words, select_distinct_records

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from handlers.drugs.products import complete_drug
+from handlers.drugs.derived_fields import complete_drug
 from handlers.patients.originals import read_original
 from handlers.reviews.attribution import attribute_records
 from handlers.reviews.supply import read_reported_schedules

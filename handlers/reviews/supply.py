@@ -21,9 +21,9 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, Literal
 
+from handlers.drugs.derived_fields import complete_drug, is_identified
 from handlers.drugs.doses import Dose, daily_dose
 from handlers.drugs.ingredients import load_mme_factors
-from handlers.drugs.products import complete_drug, is_identified
 from handlers.patients.keys import is_animal
 from handlers.patients.originals import Original, read_ingredients, read_original
 from handlers.reviews.treatments import DAY, add_days

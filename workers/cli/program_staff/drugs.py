@@ -11,7 +11,7 @@ from typing import Annotated
 from cyclopts import App, Parameter, validators
 
 from handlers.drugs import changes as drug_changes
-from handlers.drugs.products import complete_drug, read_schedule
+from handlers.drugs.derived_fields import complete_drug, read_schedule
 from handlers.drugs.strengths import apply_strengths
 from handlers.drugs.table import DrugFiles, normalize_labeler_code, normalize_package_or_product_code
 from handlers.drugs.unknown_drugs import unknown_drugs

@@ -4,8 +4,8 @@ from decimal import Decimal
 
 import pytest
 
+from handlers.drugs.derived_fields import complete_drug, is_buprenorphine, is_gabapentinoid
 from handlers.drugs.doses import daily_amounts
-from handlers.drugs.products import complete_drug, is_buprenorphine, is_gabapentinoid
 from tests.unit.handlers.drugs.test_products import entry, judged
 
 

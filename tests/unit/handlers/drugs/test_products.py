@@ -13,15 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from handlers.drugs.derived_fields import complete_drug, is_identified, read_schedule
 from handlers.drugs.doses import Dose, daily_dose, get_quantity_unit
-from handlers.drugs.products import (
-    WrongValue,
-    classify_operator_entry,
-    classify_product,
-    complete_drug,
-    is_identified,
-    read_schedule,
-)
+from handlers.drugs.products import WrongValue, classify_operator_entry, classify_product
 from handlers.drugs.strengths import apply_strengths
 from store.dispensing.drugs import Composition, Drug
 

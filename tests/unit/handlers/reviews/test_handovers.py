@@ -7,7 +7,7 @@ from datetime import UTC
 
 import pytest
 
-from handlers.drugs.products import complete_drug
+from handlers.drugs.derived_fields import complete_drug
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
 from handlers.reviews.clinical_alerts import find_alerts, sum_daily_mme
