@@ -12,7 +12,7 @@ from pathlib import Path
 
 from bench import state
 from bench.figures import Row, Size
-from bench.histories import Site, new_site
+from bench.histories import Load, Site, new_site
 from bench.load import FILE_KIND
 from bench.stage import Stage
 from messages.envelope import ASAP, Envelope
@@ -26,6 +26,8 @@ from workers.settings import load_settings
 from workers.startup.process import processor_of
 
 _FILE_RECORDS, _FILES = 5_000, 10
+_LOADS = (Load(5, 250), Load(10, 500), Load(20, 1_000), Load(30, 1_500))
+"""At 1,000 records a second, one day of the whole United States arrives in half an hour."""
 _POSTGRES = (
     "shared_buffers = '4GB'",
     "max_wal_size = '8GB'",
@@ -98,7 +100,12 @@ async def _measure(site: Site, size: Size) -> dict[str, float]:
     # In a real state few persons are new. Here the scheduler would compare thousands of them with all others.
     await change(site.store, "UPDATE patient_identities SET last_sound = '-' WHERE last_sound = ''")
     async with site.running("scheduler", "worker") as portal:
-        found["history, p50 ms"], found["history, p99 ms"], _ = await site.times(portal, size.seconds)
+        for load in _LOADS:
+            latency = await site.measure_latency(portal, size.seconds, load)
+            label = f"{load.reports_per_second} reports and {load.records_per_second:,} records a second"
+            found[f"{label}, median ms"] = latency.median_ms
+            found[f"{label}, p95 ms"] = latency.p95_ms
+            found[f"{label}, CPU busy %"] = latency.cpu_percent
     await site.project()
     query = (
         "pg_database_size(current_database())"

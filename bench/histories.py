@@ -7,12 +7,13 @@ import base64
 import json
 import random
 import time
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import date
 from itertools import count
-from typing import Final
+from pathlib import Path
+from typing import Final, NamedTuple
 
 from bench import state
 from bench.load import FILE_KIND, dea_number, fill
@@ -32,10 +33,32 @@ from workers.settings import load_settings
 
 DOCTORS: Final = 400
 """One user may make 30 searches in ten minutes."""
-_ASKED_A_SECOND, _AT_ONCE = 20, 8
-_FILE_RECORDS, _FILES_A_SECOND = 500, 2
-"""At this rate, a day of the United States arrives in half an hour."""
+_AT_ONCE = 8
+_FILE_RECORDS = 500
 _KEYS: Final = json.dumps({"bench": base64.b64encode(bytes(32)).decode()})
+
+
+class Load(NamedTuple):
+    """The rates at which requests for patient reports and dispensation records arrive."""
+
+    reports_per_second: int
+    records_per_second: int
+
+
+class Latency(NamedTuple):
+    """How long patient reports took, and how busy the machine's cores were meanwhile."""
+
+    median_ms: float
+    p95_ms: float
+    cpu_percent: float
+
+
+def _read_cpu_ticks() -> tuple[int, int]:
+    """Return the busy time and the total time of all cores since the machine started. This needs Linux."""
+    _label, *columns = Path("/proc/stat").read_text().splitlines()[0].split()
+    user, nice, system, idle, iowait, irq, softirq, steal = map(int, columns[:8])
+    busy = user + nice + system + irq + softirq + steal
+    return busy, busy + idle + iowait
 
 
 @dataclass(slots=True)
@@ -74,20 +97,28 @@ class Site:
             await self.rate(portal, 40)
             yield portal
 
-    async def times(self, portal: Publisher, seconds: int) -> Sequence[float]:
-        """Return p50, p99 and the longest time of an answer in milliseconds. Meanwhile files arrive steadily."""
+    async def measure_latency(self, portal: Publisher, seconds: int, load: Load) -> Latency:
+        """Request patient reports at a steady rate while files arrive, and return how long the replies took."""
+        files_per_second = load.records_per_second / _FILE_RECORDS
         bodies = [
             state.state_file(next(self.files), _FILE_RECORDS, now(), self.people)
-            for _ in range(seconds * _FILES_A_SECOND)
+            for _ in range(round(seconds * files_per_second))
         ]
-        began, asked = time.monotonic(), []
+        requests = []
+        busy_before, total_before = _read_cpu_ticks()
+        began = time.monotonic()
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(fill(self.stage.amqp_url, FILE_KIND, bodies, pause_seconds=1 / _FILES_A_SECOND))
-            for place in range(seconds * _ASKED_A_SECOND):
-                await asyncio.sleep(began + place / _ASKED_A_SECOND - time.monotonic())
-                asked.append(tasks.create_task(self._ask(portal)))
-        taken = sorted(one.result() for one in asked)
-        return taken[len(taken) // 2], taken[int(len(taken) * 0.99)], taken[-1]
+            tasks.create_task(fill(self.stage.amqp_url, FILE_KIND, bodies, pause_seconds=1 / files_per_second))
+            for number in range(seconds * load.reports_per_second):
+                await asyncio.sleep(began + number / load.reports_per_second - time.monotonic())
+                requests.append(tasks.create_task(self._ask(portal)))
+        busy_after, total_after = _read_cpu_ticks()
+        milliseconds = sorted(request.result() for request in requests)
+        return Latency(
+            median_ms=milliseconds[len(milliseconds) // 2],
+            p95_ms=milliseconds[int(len(milliseconds) * 0.95)],
+            cpu_percent=100 * (busy_after - busy_before) / (total_after - total_before),
+        )
 
     async def rate(self, portal: Publisher, number: int) -> float:
         """Return the answers a second if several users ask without a pause."""
