@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import math
 import random
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -21,6 +22,7 @@ from bench.stage import Stage
 from handlers.context import Programme
 from handlers.program.policy import Policy
 from handlers.secrets import Vault
+from messages.errors import Unanswered
 from messages.history import Criteria
 from store.contract import Store, is_postgres
 from tests.helpers.databases import change
@@ -111,7 +113,7 @@ class Site:
             tasks.create_task(fill(self.stage.amqp_url, FILE_KIND, bodies, pause_seconds=1 / files_per_second))
             for number in range(seconds * load.reports_per_second):
                 await asyncio.sleep(began + number / load.reports_per_second - time.monotonic())
-                requests.append(tasks.create_task(self._ask(portal)))
+                requests.append(tasks.create_task(self._ask_or_time_out(portal)))
         busy_after, total_after = _read_cpu_ticks()
         milliseconds = sorted(request.result() for request in requests)
         return Latency(
@@ -130,6 +132,13 @@ class Site:
 
         await asyncio.gather(*(ask_on() for _ in range(_AT_ONCE)))
         return number / (time.monotonic() - began)
+
+    async def _ask_or_time_out(self, portal: Publisher) -> float:
+        """Return the milliseconds until the reply, or infinity if the site is so overloaded that the client gives up."""
+        try:
+            return await self._ask(portal)
+        except Unanswered:
+            return math.inf
 
     async def _ask(self, portal: Publisher) -> float:
         """Ask for a patient with 30 fills or more, and return the milliseconds until the answer was open."""
