@@ -1,7 +1,8 @@
-"""Read ``^`` before a separator or terminator as an escape, as the guides of Nebraska and Maryland allow.
+"""Read ``^`` before an ASAP delimiter as an escape character, as the guides of Nebraska and Maryland allow.
 
-An escaped mark is first replaced by a stand-in, so that all other code can simply split. A stand-in begins with a NUL, which no
-file may contain (check F01) and no pattern of a good segment matches.
+The delimiters are the field separator and the segment terminator. Each escaped delimiter is first replaced by a
+placeholder, so that all other code can simply split on delimiters. A placeholder begins with NUL, which no file may
+contain (check F01) and which the pattern of a valid segment never matches.
 """
 
 from __future__ import annotations
@@ -14,32 +15,33 @@ from messages.files.text import encode
 
 ESCAPE: Final = "^"
 HIDDEN: Final = "\0"
+"""The first character of a placeholder."""
 _SEPARATOR: Final = f"{HIDDEN}s"
 _TERMINATOR: Final = f"{HIDDEN}t"
 
 
 @dataclass(frozen=True, slots=True)
 class Escapes:
-    """The escapes of a file with these marks. It has none if ``^`` is itself a mark."""
+    """The escapes of a file with these delimiters. A file that uses ``^`` as a delimiter has none."""
 
     separator: str
     terminator: str
 
     def hide(self, raw: bytes, encoding: str) -> bytes:
-        """Return the bytes with a stand-in for each escaped mark."""
+        """Replace each escaped delimiter with its placeholder."""
         if ESCAPE in (self.separator, self.terminator):
             return raw
         raw = raw.replace(encode(ESCAPE + self.separator, encoding), _SEPARATOR.encode())
         if self.terminator in "\r\n":
             return raw
-        # No value has a line end, so a terminator before one ends its segment.
+        # Values never contain line breaks, so a terminator right before one ends its segment even after a ``^``.
         escaped = re.escape(encode(ESCAPE + self.terminator, encoding)) + rb"(?![\r\n])"
         return re.sub(escaped, _TERMINATOR.encode(), raw)
 
     def meant(self, text: str) -> str:
-        """Return a value with the marks that its stand-ins mean."""
+        """Replace each placeholder in a value with the delimiter that it stands for."""
         return text.replace(_SEPARATOR, self.separator).replace(_TERMINATOR, self.terminator)
 
     def as_sent(self, text: str) -> str:
-        """Return a text with its escapes again (rule 50)."""
+        """Replace each placeholder with its original escape sequence (rule 50)."""
         return text.replace(_SEPARATOR, ESCAPE + self.separator).replace(_TERMINATOR, ESCAPE + self.terminator)

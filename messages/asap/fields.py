@@ -1,4 +1,9 @@
-"""Check the fields of one segment, one by one. Only segments that do not match the pattern of ``table.clean`` need it."""
+"""Validate the fields of an ASAP segment one by one. This is the slow path, for segments that fail the quick pattern match.
+
+The segments are PHA (pharmacy), PAT (patient), DSP (dispensation), PRE (prescriber) and AIR (additional information). A
+``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the values for the check's message. Values
+that might identify a patient are described ("8 digits") instead of shown.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +12,34 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import date
 from types import MappingProxyType
 
+from messages.asap.positions import (
+    AIR_PICKUP_ID,
+    AIR_PICKUP_ID_JURISDICTION,
+    AIR_PICKUP_ID_TYPE,
+    AIR_SERIAL_NUMBER,
+    AIR_SERIAL_STATE,
+    PAT_ADDITIONAL_ID,
+    PAT_ADDITIONAL_ID_TYPE,
+    PAT_ANIMAL_NAME,
+    PAT_FIRST_NAME,
+    PAT_FOREIGN_COUNTRY,
+    PAT_ID,
+    PAT_ID_JURISDICTION,
+    PAT_ID_TYPE,
+    PAT_LAST_NAME,
+    PAT_NAMES,
+    PAT_SPECIES,
+    PAT_STATE,
+    PAT_ZIP,
+    PHA_DEA,
+    PHA_NCPDP,
+    PHA_NPI,
+    PRE_DEA,
+    PRE_DEA_SUFFIX,
+    PRE_FIRST_NAME,
+    PRE_LAST_NAME,
+    PRE_NPI,
+)
 from messages.asap.table import Field, table
 from messages.asap.validation_errors import Finding, described, shown, shown_code
 from messages.asap.values import NUMBER_MAX, Memo, is_time
@@ -21,44 +54,50 @@ _ADDRESS = frozenset({"PAT12", "PAT14", "PAT15", "PAT16"})
 _IDENTITY = frozenset({"DSP05", "DSP06", "DSP09"})  # they identify a record (rule 48), and check R14 reports empty ones
 _REQUIRED_BY_R_CHECK = frozenset({"DSP01", "DSP02"})  # by checks R01, R02
 PLACEHOLDERS = frozenset("UNKNOWN UNK TEST TESTING PATIENT NONE NA N/A XXX ANONYMOUS REPORT ZERO".split())
+"""Words that are entered in place of a person's real name (check R27)."""
 _STATE = re.compile(r"[A-Za-z]{2}")
 _ZIP = re.compile(r"[0-9]{5}(?:-?[0-9]{4})?")
 NO_FINDINGS: tuple[Finding, ...] = ()
 ANIMAL = "02"
 """PAT20 of an animal."""
-_ONLY_LICENSE = Finding("R23", "PRE02")
+_NO_DEA_OR_NPI = Finding("R23", "PRE02")
 
 
 def species_of(code: str, animal_name: str, own_names: Iterable[str] = ()) -> str:
-    """Return the species to store from PAT20, PAT23 and the person's names (PAT07 to PAT11). Only ``ANIMAL`` is no person.
+    """Return the species code to store, given the species (PAT20), the animal's name (PAT23) and the person's names.
 
-    A species decides. Without one, a real name means an animal. A species that is not understood stays as it is, because a
-    guess must not take a fill out of a person's history.
+    Every result except ``ANIMAL`` is treated as a person. A stated species takes precedence. Without one, a real animal
+    name means an animal. An unrecognized species is left unchanged, because a guess must never remove a fill from a
+    person's history.
     """
     if code == ANIMAL or not (code or animal_name):
         return code
-    meant = species_code(code)
-    return ANIMAL if meant == "" and is_animal_name(animal_name, own_names) else meant or code
+    understood_code = species_code(code)  # Empty if no species is stated, and None if it is not recognized.
+    if understood_code == "" and is_animal_name(animal_name, own_names):
+        return ANIMAL
+    return understood_code or code
 
 
 def for_patient(findings: Sequence[Finding], species: str, license_number: str) -> tuple[Finding, ...]:
-    """Return a prescriber's findings for one patient. A veterinarian gets no NPI, so a state license passes check R23.
+    """Return the prescriber's findings that apply to a patient of this species.
 
-    Check R22 still asks for a DEA number if the drug is scheduled.
+    Veterinarians cannot get an NPI, so for an animal a state license satisfies check R23. Check R22 still requires a DEA
+    number if the drug is scheduled.
     """
     is_veterinarian = species == ANIMAL and bool(license_number.strip())
-    return tuple(finding for finding in findings if not (is_veterinarian and finding == _ONLY_LICENSE))
+    return tuple(finding for finding in findings if not (is_veterinarian and finding == _NO_DEA_OR_NPI))
 
 
 class FieldChecks:
-    """Check single fields, and fields of one segment that go together.
+    """Check single fields, and fields of one segment that depend on each other.
 
-    A segment is split, and padded to the width of the version: in PAT, ``fields[7]`` is PAT07.
+    Each segment is a list of fields, padded with empty strings to its full width. ``dates`` maps CCYYMMDD to an ISO date,
+    or to an empty string if it is invalid. ``npi`` and ``dea`` cache whether a number's check digit is right.
     """
 
     def __init__(self, version: str, today: date, dates: Memo[str]) -> None:
         self._table: Mapping[str, tuple[Field, ...]] = MappingProxyType(dict(table(version)))
-        self._today, self._is_5 = today.isoformat(), version == "5.0"
+        self._today, self._is_version_5 = today.isoformat(), version == "5.0"
         self._dates = dates
         self.npi = Memo(npi_is_valid)
         self.dea = Memo(dea_is_valid)
@@ -72,9 +111,9 @@ class FieldChecks:
                 continue
             if not value or value.isspace():
                 if field.required and not self._is_waived(field, fields):
-                    findings.append(Finding(_missing_check(field.name, fields), field.name))
-            elif found := self._field(field, value):
-                findings.append(found)
+                    findings.append(Finding(_choose_missing_value_check(field.name, fields), field.name))
+            elif finding := self._check_value(field, value):
+                findings.append(finding)
         width = len(self._table[segment])
         if any(fields[width + 1 :]):
             findings.append(Finding("R16", segment, len(fields) - 1, width))
@@ -82,40 +121,41 @@ class FieldChecks:
 
     def _is_waived(self, field: Field, fields: Sequence[str]) -> bool:
         """Return whether another check reports the missing field, or a patient from abroad (PAT22) needs none."""
-        return field.name in _REQUIRED_BY_R_CHECK or (field.name in _ADDRESS and bool(fields[22]))
+        return field.name in _REQUIRED_BY_R_CHECK or (field.name in _ADDRESS and bool(fields[PAT_FOREIGN_COUNTRY]))
 
-    def _field(self, field: Field, value: str) -> Finding | None:
+    def _check_value(self, field: Field, value: str) -> Finding | None:
         if field.name in _OWN_CHECK:
             return None
         if field.codes and value not in field.codes:
             is_personal = field.name.startswith(("PAT", "AIR"))
-            found = described(value) if is_personal else shown_code(value)
-            return Finding(
-                "R13" if field.required else "R13.optional", field.name, found, ", ".join(sorted(field.codes))
-            )
+            description = described(value) if is_personal else shown_code(value)
+            check = "R13" if field.required else "R13.optional"
+            return Finding(check, field.name, found=description, expected=", ".join(sorted(field.codes)))
         if field.type == "DT":
-            return self._date(field.name, value)
+            return self._check_date(field.name, value)
         if field.type == "TM" and not is_time(value):
             return Finding("R03.time", field.name, described(value))
         if len(value) > field.max_length:
             return Finding("R15", field.name, len(value), field.max_length)
         return None
 
-    def _date(self, name: str, value: str) -> Finding | None:
-        found_on = self._dates[value]
-        if not found_on:
+    def _check_date(self, name: str, value: str) -> Finding | None:
+        day = self._dates[value]
+        if not day:
             return Finding("R03", name, described(value))
-        if found_on > self._today:
+        if day > self._today:
             return Finding("R04", name)
         return None
 
     def pharmacy(self, pha: Sequence[str]) -> tuple[Finding, ...]:
         """Return the findings in a pharmacy's header (single fields, checks R17 to R20)."""
         findings = list(self.segment("PHA", pha))
-        npi, ncpdp, dea = (text.strip() for text in pha[1:4])
-        known_by = [(field, text) for field, text in (("PHA03", dea), ("PHA01", npi), ("PHA02", ncpdp)) if text]
-        if not known_by or len(known_by[0][1]) > NUMBER_MAX:
-            findings.append(Finding("R18", known_by[0][0] if known_by else "PHA03"))
+        npi, ncpdp, dea = pha[PHA_NPI].strip(), pha[PHA_NCPDP].strip(), pha[PHA_DEA].strip()
+        # The first of these numbers that is present identifies the pharmacy in the database.
+        identifiers = [(field, text) for field, text in (("PHA03", dea), ("PHA01", npi), ("PHA02", ncpdp)) if text]
+        id_field, identifier = identifiers[0] if identifiers else ("PHA03", "")
+        if not identifier or len(identifier) > NUMBER_MAX:
+            findings.append(Finding("R18", id_field))
         if dea and not self.dea[dea.upper()]:
             findings.append(Finding("R17", "PHA03", shown(dea)))
         if npi and not self.npi[npi]:
@@ -127,51 +167,55 @@ class FieldChecks:
     def patient(self, pat: Sequence[str]) -> tuple[Finding, ...]:
         """Return the findings in a patient (single fields, checks R24 to R27)."""
         findings = list(self.segment("PAT", pat))
-        for qualifier, number in ((2, 3), (5, 6)):
+        for qualifier, number in ((PAT_ID_TYPE, PAT_ID), (PAT_ADDITIONAL_ID_TYPE, PAT_ADDITIONAL_ID)):
             if pat[qualifier] and not pat[number]:
                 findings.append(Finding("R24", f"PAT{number:02}"))
-        if self._is_5 and pat[1] and not (pat[2] and pat[3]):
+        if self._is_version_5 and pat[PAT_ID_JURISDICTION] and not (pat[PAT_ID_TYPE] and pat[PAT_ID]):
             findings.append(Finding("R24.pairs", "PAT01"))
-        if not pat[22]:
-            if pat[15].strip() and not _STATE.fullmatch(pat[15]):
+        if not pat[PAT_FOREIGN_COUNTRY]:
+            if pat[PAT_STATE].strip() and not _STATE.fullmatch(pat[PAT_STATE]):
                 findings.append(Finding("R25", "PAT15"))
-            if pat[16].strip() and not _ZIP.fullmatch(pat[16]):
+            if pat[PAT_ZIP].strip() and not _ZIP.fullmatch(pat[PAT_ZIP]):
                 findings.append(Finding("R25", "PAT16"))
-        findings = _with_species(findings, pat[20], pat[23], pat[7:12])
-        return (*findings, *_placeholders("PAT", (7, 8), pat))
+        findings = _add_species_findings(findings, pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
+        return (*findings, *_find_placeholder_names("PAT", (PAT_LAST_NAME, PAT_FIRST_NAME), pat))
 
     def prescriber(self, pre: Sequence[str]) -> tuple[Finding, ...]:
         """Return the findings in a prescriber (single fields, checks R17, R19, R23, R24, R27)."""
         findings = list(self.segment("PRE", pre))
-        npi, dea = pre[1].strip(), pre[2].strip()
+        npi, dea = pre[PRE_NPI].strip(), pre[PRE_DEA].strip()
         if not npi and not dea:
-            findings.append(_ONLY_LICENSE)
-        if pre[3] and not dea:
+            findings.append(_NO_DEA_OR_NPI)
+        if pre[PRE_DEA_SUFFIX] and not dea:
             findings.append(Finding("R24.pairs", "PRE03"))
         if dea and not self.dea[dea.upper()]:
             findings.append(Finding("R17.prescriber", "PRE02", described(dea)))
         if npi and not self.npi[npi]:
             findings.append(Finding("R19", "PRE01", described(npi)))
-        return (*findings, *_placeholders("PRE", (5, 6), pre))
+        return (*findings, *_find_placeholder_names("PRE", (PRE_LAST_NAME, PRE_FIRST_NAME), pre))
 
     def additional(self, air: Sequence[str]) -> tuple[Finding, ...]:
         """Return the findings in the additional information (single fields, check R24)."""
         findings = list(self.segment("AIR", air))
-        if air[2] and not air[1]:
+        if air[AIR_SERIAL_NUMBER] and not air[AIR_SERIAL_STATE]:
             findings.append(Finding("R24", "AIR01"))
-        if air[3] and not (air[4] and (air[5] or self._is_5)):
+        if air[AIR_PICKUP_ID_JURISDICTION] and not (
+            air[AIR_PICKUP_ID_TYPE] and (air[AIR_PICKUP_ID] or self._is_version_5)
+        ):
             findings.append(Finding("R24.pairs", "AIR03"))
         return tuple(findings)
 
 
-def _missing_check(name: str, fields: Sequence[str]) -> str:
-    if name == "PAT08" and fields[7].strip():
+def _choose_missing_value_check(name: str, fields: Sequence[str]) -> str:
+    if name == "PAT08" and fields[PAT_LAST_NAME].strip():
         return "R14.one_name"
     return "R14.identity" if name in _IDENTITY else "R14"
 
 
-def _with_species(findings: list[Finding], code: str, animal_name: str, own_names: Sequence[str]) -> list[Finding]:
-    """Return the findings with those of check R26, which explain an odd code better than checks R13 and R15."""
+def _add_species_findings(
+    findings: list[Finding], code: str, animal_name: str, own_names: Sequence[str]
+) -> list[Finding]:
+    """Add the findings of check R26. They replace those of R13 and R15, because they explain an odd species better."""
     others = [finding for finding in findings if finding.field != "PAT20"]
     if species_code(code) is None:
         return [*others, Finding("R26.unknown", "PAT20")]
@@ -182,7 +226,7 @@ def _with_species(findings: list[Finding], code: str, animal_name: str, own_name
     return findings if animal_name.strip() else [*findings, Finding("R26", "PAT23")]
 
 
-def _placeholders(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:
+def _find_placeholder_names(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:
     names = {position: fields[position].strip().upper() for position in positions}
     is_nameless = all(name in PLACEHOLDERS for name in names.values())
     return [

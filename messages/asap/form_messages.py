@@ -1,4 +1,7 @@
-"""Word a fault for somebody who entered a fill in a form, and has neither a file nor pharmacy software."""
+"""Reword validation errors for a user who entered a dispensation in a web form, and has no file or pharmacy software.
+
+The keys, such as R09, are the IDs of the checks in ``checks.csv``.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,7 @@ from typing import Final, Protocol
 
 from messages.asap.severities import CHECKS
 
-_WORDS: Final = {
+_ERROR_MESSAGES: Final = {
     "F15": "One of your answers is far too long. Shorten it.",
     "R09": "Enter the NDC as on the label, with its hyphens, like 0093-0058-01. Without hyphens it needs 11 digits.",
     "R22": "Enter the prescriber's DEA number. A controlled drug needs it.",
@@ -14,7 +17,7 @@ _WORDS: Final = {
     "R29": "We have no fill with this prescription number, date filled, fill number and quantity. It may be withdrawn already.",
     "R30": "We already have a fill with this prescription number, date filled, fill number and quantity.",
 }
-_WARNING_WORDS: Final = _WORDS | {
+_WARNING_MESSAGES: Final = _ERROR_MESSAGES | {
     "R09": "The NDC is not on our list of monitored drugs. Compare it with the label.",
     "R25": "The state or the ZIP code is not one of the US. For an address abroad, add the country.",
     "R32": "We have another fill with this prescription number, fill number, prescriber and drug. Withdraw one if it is wrong.",
@@ -22,7 +25,7 @@ _WARNING_WORDS: Final = _WORDS | {
 
 
 class _Fault(Protocol):
-    """A fault as the checks find it, or as a report has it."""
+    """A validation error, either as the checks produce it or as a file status report lists it."""
 
     @property
     def check(self) -> str: ...
@@ -33,8 +36,9 @@ class _Fault(Protocol):
 
 
 def words_of(fault: _Fault) -> str:
-    """Return what is wrong. A check's first sentence is its problem; the rest is about files."""
+    """Return the message for the form. By default it is the first sentence, because the rest is advice about files."""
     if fault.message.startswith(CHECKS["R32.revised"].problem):
         return fault.message  # It names the record to void, and says nothing about files.
-    words = _WARNING_WORDS if fault.severity == "warning" else _WORDS
-    return words.get(fault.check) or f"{fault.message.partition('. ')[0].removesuffix('.')}."
+    form_messages = _WARNING_MESSAGES if fault.severity == "warning" else _ERROR_MESSAGES
+    first_sentence = fault.message.partition(". ")[0].removesuffix(".")
+    return form_messages.get(fault.check) or f"{first_sentence}."

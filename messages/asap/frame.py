@@ -1,4 +1,10 @@
-"""Split a file into segments. Its first segment defines the separator and the terminator."""
+"""Split an ASAP file into segments, and read its header.
+
+The first segment, TH, defines both delimiters. In ``TH*4.2*1*01**20260131*1200*P**~~``, the character after TH is the
+field separator, and the value of the ninth field (TH09) is the segment terminator.
+
+A ``Finding`` names a failed check of ``checks.csv``. The ``Ledger`` collects findings for the file status report.
+"""
 
 from __future__ import annotations
 
@@ -23,40 +29,44 @@ _PADDING = b" \t\n\v\f\r\0\x1a"  # after TT: blanks, and DOS's end of file (Ctrl
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """The bytes of a file and how to read them. After ``tail_at`` there is no terminator, after ``end`` only padding."""
+    """The bytes of a file, with the delimiters and offsets that are needed to split it."""
 
     body: bytes
     start: int
+    """The offset of TH, after any byte order mark and whitespace."""
     tail_at: int
+    """The offset just after the last terminator."""
     end: int
+    """The offset at which the trailing padding begins."""
     separator: str
     terminator: str
     encoding: str
 
     def windows(self) -> Iterator[list[str]]:
-        """Yield the terminated segments in order, some at a time, without line ends.
+        """Yield the terminated segments in order and without line breaks, in batches of about ``WINDOW_BYTES``.
 
-        TH ends with two terminators: the value of TH09, then the terminator itself. The empty text between them is left out.
+        TH ends with two terminators: the value of TH09, and then the terminator itself. The empty text between them is
+        skipped.
         """
-        mark = encode(self.terminator, self.encoding)
-        blank, is_line = f"{self.terminator} ", self.terminator in "\r\n"
-        at, first = self.start, True
-        while at < self.tail_at:
-            end = self.body.rfind(mark, at, min(at + WINDOW_BYTES, self.tail_at))
-            if end < 0:
-                end = self.body.find(mark, at)
-            text = decode(self.body[at : min(end, at + _SEGMENT_BYTES_MAX)], self.encoding)
-            at = end + len(mark)
-            pieces = text.split(self.terminator)
-            if "\n" in text or "\r" in text or blank in text:
-                pieces = [piece.strip("\r\n ") for piece in pieces]
-            if is_line:  # a blank line is no segment
-                pieces = [piece for piece in pieces if piece]
-            if first and len(pieces) > 1 and not pieces[1].strip(self.separator):
-                del pieces[1]
-            first = False
-            if pieces:
-                yield pieces
+        terminator_bytes = encode(self.terminator, self.encoding)
+        terminator_and_space, is_line_based = f"{self.terminator} ", self.terminator in "\r\n"
+        offset, is_first_window = self.start, True
+        while offset < self.tail_at:
+            end = self.body.rfind(terminator_bytes, offset, min(offset + WINDOW_BYTES, self.tail_at))
+            if end < 0:  # This segment is longer than a window.
+                end = self.body.find(terminator_bytes, offset)
+            text = decode(self.body[offset : min(end, offset + _SEGMENT_BYTES_MAX)], self.encoding)
+            offset = end + len(terminator_bytes)
+            segments = text.split(self.terminator)
+            if "\n" in text or "\r" in text or terminator_and_space in text:
+                segments = [segment.strip("\r\n ") for segment in segments]
+            if is_line_based:  # a blank line is no segment
+                segments = [segment for segment in segments if segment]
+            if is_first_window and len(segments) > 1 and not segments[1].strip(self.separator):
+                del segments[1]
+            is_first_window = False
+            if segments:
+                yield segments
 
     @property
     def first(self) -> str:
@@ -72,58 +82,77 @@ class Frame:
 
 
 def open_frame(body: bytes) -> Frame | Finding:
-    """Return how to read the file, or why it cannot be read (checks F01, F03)."""
+    """Return the file's frame, or a finding if it is not ASAP (check F01) or has no usable terminator (check F03)."""
     start = len(codecs.BOM_UTF8) if body.startswith(codecs.BOM_UTF8) else 0
     while body[start : start + 1].isspace():
         start += 1
-    encoding = _encoding_of(body[start : start + _HEAD_BYTES])
+    encoding = _detect_encoding(body[start : start + _HEAD_BYTES])
     head = decode(body[start : start + _HEAD_BYTES], encoding)
-    if not head.startswith("TH") or len(head) < 3 or not _is_mark(head[2]):
+    separator = head[2:3]
+    if not head.startswith("TH") or not _is_delimiter(separator):
         return Finding("F01", "TH")
-    end_at = _end_of(body)
-    if body.find(b"\0", 0, end_at) >= 0:
+    content_end = _find_content_end(body)
+    if body.find(b"\0", 0, content_end) >= 0:
         return Finding("F01", "TH")
-    separator = head[2]
-    fields = head.split(separator, _TH_FIELDS)
-    is_whole = len(fields) > _TH_FIELDS and not any(mark in field for field in fields[:_TH_FIELDS] for mark in "\r\n")
-    end = fields[_TH_FIELDS] if is_whole else ""
-    terminator = end[:1]
-    is_line = terminator in ("\r", "\n") and end[1:2] == terminator  # a single line end means that TH09 is missing
-    if terminator == separator or not (is_line or _is_mark(terminator)):
+    terminator = _find_terminator(head, separator)
+    if terminator is None:
         return Finding("F03", "TH09")
-    mark = encode(terminator, encoding)
+    terminator_bytes = encode(terminator, encoding)
     if ESCAPE.encode() in body:
-        th_end = body.index(mark, start)
-        body = body[:th_end] + Escapes(separator, terminator).hide(body[th_end:], encoding)
-        end_at = _end_of(body)
-    at = body.find(mark, max(end_at - len(mark), 0))  # a terminator may be a padding character: a line end, or Ctrl-Z
-    tail_at = (at if at >= 0 else body.rfind(mark)) + len(mark)
-    return Frame(body, start, tail_at, end_at, separator, terminator, encoding)
+        header_end = body.index(terminator_bytes, start)
+        body = body[:header_end] + Escapes(separator, terminator).hide(body[header_end:], encoding)
+        content_end = _find_content_end(body)
+    # Look in the padding first, because the terminator may itself be a padding character: a line break, or Ctrl-Z.
+    last_terminator = body.find(terminator_bytes, max(content_end - len(terminator_bytes), 0))
+    if last_terminator < 0:
+        last_terminator = body.rfind(terminator_bytes)
+    return Frame(
+        body=body,
+        start=start,
+        tail_at=last_terminator + len(terminator_bytes),
+        end=content_end,
+        separator=separator,
+        terminator=terminator,
+        encoding=encoding,
+    )
 
 
-def _end_of(body: bytes) -> int:
+def _find_terminator(head: str, separator: str) -> str | None:
+    """Return the segment terminator that TH09 defines, or None if it is missing or unusable."""
+    *leading_fields, rest = head.split(separator, _TH_FIELDS)
+    if len(leading_fields) < _TH_FIELDS or any("\r" in field or "\n" in field for field in leading_fields):
+        return None
+    terminator = rest[:1]
+    if terminator in ("\r", "\n"):
+        return terminator if rest[1:2] == terminator else None  # A single line break means that TH09 is missing.
+    if terminator == separator or not _is_delimiter(terminator):
+        return None
+    return terminator
+
+
+def _find_content_end(body: bytes) -> int:
     """Return where the padding at the end of the file begins."""
     end = len(body)
     while end:
         start = max(end - WINDOW_BYTES, 0)
-        kept = len(body[start:end].rstrip(_PADDING))
-        if kept:
-            return start + kept
+        content_bytes = len(body[start:end].rstrip(_PADDING))
+        if content_bytes:
+            return start + content_bytes
         end = start
     return 0
 
 
-def _is_mark(character: str) -> bool:
+def _is_delimiter(character: str) -> bool:
     """Return whether a character can be a separator: no letter, digit, blank or line end."""
     return bool(character) and not character.isalnum() and character not in " \r\n"
 
 
-def _encoding_of(head: bytes) -> str:
-    """Return Windows-1252 if a separator is a byte that is not UTF-8: it must not join the letter before it."""
+def _detect_encoding(head: bytes) -> str:
+    """Return Windows-1252 if a delimiter is not valid UTF-8, so that it cannot combine with the byte before it."""
     text = head.decode(errors="surrogateescape")
     separator = text[2:3]
     terminator = text.split(separator, _TH_FIELDS)[-1][:1] if separator else ""
-    return WINDOWS_1252 if any("\udc80" <= mark <= "\udcff" for mark in (separator, terminator)) else UTF_8
+    return WINDOWS_1252 if any("\udc80" <= delimiter <= "\udcff" for delimiter in (separator, terminator)) else UTF_8
 
 
 _ONE_DAY = timedelta(days=1)
@@ -131,34 +160,39 @@ _SEND, _VOID = "01", "04"  # TH03
 
 
 def read_header(frame: Frame, rules: CheckRules, ledger: Ledger) -> Header:
-    """Return the transaction header, and note its faults (checks F02, F12, F14)."""
+    """Return the transaction header, and add its findings to the ledger (checks F02, F12, F14)."""
     fields = [text.strip() for text in frame.first.split(frame.separator)]
-    fields += [""] * (10 - len(fields))
-    version = fields[1].upper()
+    fields += [""] * (_TH_FIELDS + 1 - len(fields))
+    _, version, control_number, transaction_type, _, created_on, created_time, file_type = fields[:8]
+    version = version.upper()
     header = Header(
         version=version,
-        control_number=fields[2],
-        created_on=fields[5],
-        created_time=fields[6],
-        voids=fields[3].zfill(2) == _VOID,
-        is_test=fields[7].upper() == "T",
+        control_number=control_number,
+        created_on=created_on,
+        created_time=created_time,
+        voids=transaction_type.zfill(2) == _VOID,
+        is_test=file_type.upper() == "T",
     )
     if version not in rules.versions:
-        accepted = ", ".join(known for known in VERSIONS if known in rules.versions)
-        ledger.note(Finding("F02", "TH01", shown(version), accepted), 1)
-    for finding in (*_type(fields[3]), *_time_made(header, rules), *_file_type(fields[7])):
-        ledger.note(finding, 1)
+        accepted = ", ".join(supported for supported in VERSIONS if supported in rules.versions)
+        ledger.note(Finding("F02", "TH01", shown(version), accepted), line=1)
+    for finding in (
+        *_check_transaction_type(transaction_type),
+        *_check_creation_time(header, rules),
+        *_check_file_type(file_type),
+    ):
+        ledger.note(finding, line=1)
     if header.is_test and not ledger.failed:
-        ledger.note(Finding("F14", "TH07"), 1)
+        ledger.note(Finding("F14", "TH07"), line=1)
     return header
 
 
-def _type(code: str) -> Iterator[Finding]:
+def _check_transaction_type(code: str) -> Iterator[Finding]:
     if code and code.zfill(2) not in (_SEND, _VOID):
         yield Finding("F12", "TH03", shown_code(code), "01 (send) or 04 (void)")
 
 
-def _time_made(header: Header, rules: CheckRules) -> Iterator[Finding]:
+def _check_creation_time(header: Header, rules: CheckRules) -> Iterator[Finding]:
     created_on = iso_date(header.created_on)
     # In the evening, a header in UTC has tomorrow's date, whether or not its time ends with Z.
     tomorrow = rules.today + _ONE_DAY
@@ -175,7 +209,7 @@ def _time_made(header: Header, rules: CheckRules) -> Iterator[Finding]:
         yield Finding("F12", "TH06", described(header.created_time), "a time, HHMMSS or HHMM")
 
 
-def _file_type(code: str) -> Iterator[Finding]:
+def _check_file_type(code: str) -> Iterator[Finding]:
     # Check R14 reports an empty one.
     if code and code.upper() not in ("P", "T"):
         yield Finding("F12", "TH07", shown_code(code), "P (production) or T (test)")

@@ -1,6 +1,8 @@
-"""Strip and fold the values of a record, so that an ordinary form is checked and stored like the clean one.
+"""Normalize the values of an ASAP record, so that a common variant is validated and stored like the standard form.
 
-Files, JSON records and stored originals all use it. Only forms with one meaning change. The rest stays for the checks to refuse.
+For example, ``(860) 555-0123`` becomes ``8605550123``, and the code ``1`` becomes ``01``. ASAP files, JSON records and
+stored originals all go through this. Only unambiguous variants are changed. Anything else is left for validation to
+reject.
 """
 
 from __future__ import annotations
@@ -12,37 +14,44 @@ from types import MappingProxyType
 from typing import Final
 
 from messages.asap.fields import ANIMAL
+from messages.asap.positions import PRE_DEA, PRE_DEA_SUFFIX
 from messages.asap.table import named
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.values.typed import plain_number, plain_zip, split_dea
 
 BLANKS: Final = " \t\u00a0"
-_WHOLE: Final = re.compile(r"([0-9]+)\.0+")
+_INTEGER_WITH_DECIMALS: Final = re.compile(r"([0-9]+)\.0+")
 _PHONE: Final = re.compile(r"(?:\+?1[ .-]?)?\(?([0-9]{3})\)?[ ./-]{0,3}([0-9]{3})[ .-]{0,3}([0-9]{4})")
 
 Fold = Callable[[str], str]
+"""A function that normalizes one value."""
 
 
 def plain_value(field: str, text: str) -> str:
-    """Return the value of a field, such as ``DSP16``, as a clean file has it."""
+    """Return the normalized value of a field, such as ``DSP16``."""
     value = text.strip(BLANKS)
-    if value and (fold := _fold_of(field)):
-        value = fold(value)
-    # Whether a fill is an animal's matters so much that check R26 warns of an inexact code.
+    if value and (normalize := _get_normalizer(field)):
+        value = normalize(value)
+    # An inexact species code for an animal is kept as it was sent, so that check R26 can warn about it.
     return text if field == "PAT20" and value == ANIMAL else value
 
 
 def plain_fields(fields: Sequence[str]) -> list[str]:
-    """Return the fields of a segment as a clean file has them. ``fields[0]`` is its name, and none is left out at its end."""
+    """Return the normalized fields of a segment. ``fields`` must begin with the segment's ID and have its full width."""
     segment = fields[0]
-    plain = [text and plain_value(f"{segment}{place:02}", text) for place, text in enumerate(fields)]
+    normalized = [text and plain_value(f"{segment}{position:02}", text) for position, text in enumerate(fields)]
     if segment == "PRE":
-        plain[2], plain[3] = with_suffix_apart(plain[2], plain[3])
-    return plain
+        normalized[PRE_DEA], normalized[PRE_DEA_SUFFIX] = with_suffix_apart(
+            normalized[PRE_DEA], normalized[PRE_DEA_SUFFIX]
+        )
+    return normalized
 
 
 def with_suffix_apart(dea: str, suffix: str) -> tuple[str, str]:
-    """Return PRE02 and PRE03 for ``AS1234563-012``. Two different suffixes stay as they are, and fail check R17."""
+    """Split a DEA number such as ``AS1234563-012`` into the number (PRE02) and its suffix (PRE03).
+
+    If ``suffix`` contradicts the attached one, both values are left unchanged, and fail check R17.
+    """
     number, attached = split_dea(dea)
     if attached and dea_is_valid(number) and plain_number(suffix) in ("", attached):
         return number, attached
@@ -51,45 +60,53 @@ def with_suffix_apart(dea: str, suffix: str) -> tuple[str, str]:
 
 def padding(separator: str) -> re.Pattern[str]:
     """Return the pattern that finds a blank at either end of a field."""
-    mark = re.escape(separator)
+    escaped_separator = re.escape(separator)
     blank = f"[{BLANKS.replace(separator, '')}]"
-    return re.compile(rf"{blank}(?:{mark}|\Z|(?<={mark}{blank})|(?<=\A{blank}))")
+    return re.compile(rf"{blank}(?:{escaped_separator}|\Z|(?<={escaped_separator}{blank})|(?<=\A{blank}))")
 
 
-def _code(text: str) -> str:
+def _normalize_code(text: str) -> str:
     return text.zfill(2) if text.isdigit() else text.upper()
 
 
-def _whole(text: str) -> str:
-    return found[1] if (found := _WHOLE.fullmatch(text)) else text
+def _normalize_integer(text: str) -> str:
+    return match[1] if (match := _INTEGER_WITH_DECIMALS.fullmatch(text)) else text
 
 
-def _phone(text: str) -> str:
-    return "".join(found.groups()) if (found := _PHONE.fullmatch(text)) else text
+def _normalize_phone(text: str) -> str:
+    return "".join(match.groups()) if (match := _PHONE.fullmatch(text)) else text
 
 
-def _number(is_valid: Callable[[str], bool]) -> Fold:
-    return lambda text: number if is_valid(number := plain_number(text)) else text
+def _build_identifier_normalizer(is_valid: Callable[[str], bool]) -> Fold:
+    """Return a function that removes punctuation from an identifier, but only if the result is valid."""
+
+    def normalize(text: str) -> str:
+        number = plain_number(text)
+        return number if is_valid(number) else text
+
+    return normalize
 
 
-_FOLDS: Final[Mapping[str, Fold]] = MappingProxyType(
+_NORMALIZERS: Final[Mapping[str, Fold]] = MappingProxyType(
     {
-        field: fold
-        for fields, fold in (
-            ("PHA03 PRE02", _number(dea_is_valid)),
-            ("PHA01 PRE01 DSP14", _number(npi_is_valid)),
-            ("PHA02", _number(ncpdp_is_valid)),
+        field: normalize
+        for fields, normalize in (
+            ("PHA03 PRE02", _build_identifier_normalizer(dea_is_valid)),
+            ("PHA01 PRE01 DSP14", _build_identifier_normalizer(npi_is_valid)),
+            ("PHA02", _build_identifier_normalizer(ncpdp_is_valid)),
             ("PHA08 PAT15", str.upper),
             ("PHA09 PAT16", plain_zip),
-            ("IS05 PHA10 PAT17 PRE08 AIR18 AIR32", _phone),
-            ("DSP04 DSP06 DSP10 DSP13 CDI01", _whole),
+            ("IS05 PHA10 PAT17 PRE08 AIR18 AIR32", _normalize_phone),
+            ("DSP04 DSP06 DSP10 DSP13 CDI01", _normalize_integer),
         )
         for field in fields.split()
     }
 )
+"""In order: DEA numbers, NPIs, the NCPDP number, states, ZIP codes, phone numbers and counts."""
 
 
 @cache
-def _fold_of(name: str) -> Fold | None:
+def _get_normalizer(name: str) -> Fold | None:
     field = named(name)
-    return _FOLDS.get(name, _code if field is not None and field.codes else None)
+    has_code_list = field is not None and bool(field.codes)
+    return _NORMALIZERS.get(name, _normalize_code if has_code_list else None)

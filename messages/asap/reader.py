@@ -1,4 +1,8 @@
-"""Read an ASAP file: first check its structure, then read its records, some at a time (rules 45, 46)."""
+"""Read a pharmacy's ASAP file in two passes: check its structure, and then read its records in chunks (rules 45, 46).
+
+A ``Finding`` names a failed check of ``checks.csv``. The ``Ledger`` turns findings into validation errors (``Fault``) for
+the file status report. A zero report states that a pharmacy dispensed nothing in a period.
+"""
 
 from __future__ import annotations
 
@@ -31,16 +35,18 @@ class Reading:
         self._ledger = Ledger(rules)
         self._blocks: Blocks | None = None
         self.header: Header | None = None
-        self.content_digest = ""
+        self.content_digest = ""  # Recognizes a file that is sent again.
         if len(body) > rules.body_bytes_max:
-            self._ledger.note(Finding("F15", "", expected=f"{rules.body_bytes_max} bytes"), 0)
+            self._ledger.note(
+                Finding("F15", "", expected=f"{rules.body_bytes_max} bytes"), line=0
+            )  # Line 0 means the whole file.
             return
-        frame = _opened(body, rules)
+        frame = _unpack_and_open(body, rules)
         if isinstance(frame, Finding):
-            self._ledger.note(frame, 1)
+            self._ledger.note(frame, line=1)
             return
         self.header = read_header(frame, rules, self._ledger)
-        if self.header.version in rules.versions:  # other versions may have another order
+        if self.header.version in rules.versions:  # Other versions may order their segments differently.
             structure = Structure(frame, self.header, rules, self._ledger)
             structure.walk()
             self.content_digest = str(structure.content)
@@ -70,7 +76,7 @@ class Reading:
 
     @property
     def form(self) -> Form:
-        """Return the form of the file, as far as it was read."""
+        """Return what kind of submission the file is, judging by what has been read so far."""
         if self.failed or self.header is None:
             return "failed"
         if self.header.is_test:
@@ -89,30 +95,36 @@ class Reading:
             yield chunk
 
     def report(self) -> FileReport:
-        """Return the report on all that was read."""
+        """Return the file status report for everything that has been read."""
         blocks = self._blocks
         counts = zip(blocks.pharmacies, blocks.tallies, strict=True) if blocks else ()
+        version = transaction = None
+        if self.header:
+            version = printable(self.header.version)
+            transaction = printable(self.header.control_number)
         return FileReport(
-            version=printable(self.header.version) if self.header else None,
-            transaction=printable(self.header.control_number) if self.header else None,
+            version=version,
+            transaction=transaction,
             form=self.form,
             pharmacies=tuple(tally.counts_of(pharmacy) for pharmacy, tally in counts),
             faults=self._ledger.listed,
             faults_total=self._ledger.total,
             zero_reports=len(self.zero_reports),
-            zero_reports_in_error=sum(not zero.is_valid for zero in self.zero_reports),
+            zero_reports_in_error=sum(not zero_report.is_valid for zero_report in self.zero_reports),
         )
 
 
-def _opened(body: bytes, rules: CheckRules) -> Frame | Finding:
+def _unpack_and_open(body: bytes, rules: CheckRules) -> Frame | Finding:
+    """Return the frame, which splits the file into segments, or a finding that says why the file is unreadable."""
     try:
-        return open_frame(without_utf_16(only_file_of(body, ArchiveLimits(rules.body_bytes_max))))
+        unpacked = only_file_of(body, ArchiveLimits(rules.body_bytes_max))
+        return open_frame(without_utf_16(unpacked))
     except Malformed as error:
         return Finding("F01.packed", "", error.text.removesuffix("."))
 
 
 def check_file(body: bytes, rules: CheckRules) -> FileReport:
-    """Return the report on a file without storing it. No content of a file raises an error."""
+    """Validate a file without storing it, and return its status report. Bad content never raises an exception."""
     reading = Reading(body, rules)
     for _ in reading.chunks():
         pass

@@ -1,7 +1,12 @@
-"""Read and check one record. All this runs for every record, so it must be fast.
+"""Read and validate one ASAP record. This code runs for every record, so it is kept inline for speed.
 
-First a quick test proves that a record is good: one pattern for each segment, then a few comparisons. Most records pass it.
-Only the others are stripped and folded (``plain``) and go through each check (``fields``, ``dispensing``), which decides.
+A record consists of the segments PAT (patient), DSP (dispensation), PRE (prescriber), and optionally CDI (one for each
+ingredient of a compound) and AIR (additional information). A void withdraws a record that was reported earlier.
+
+Most records take the fast path: one regular expression for each segment, and then a few comparisons, show that they are
+valid. The others take the slow path, where they are normalized and go through every check. Only the slow path reports
+errors. It produces findings (failed checks), which the ledger turns into the validation errors (``Fault``) of the file
+status report.
 """
 
 from __future__ import annotations
@@ -16,6 +21,45 @@ from messages.asap.escapes import HIDDEN, Escapes
 from messages.asap.fields import ANIMAL, NO_FINDINGS, PLACEHOLDERS, FieldChecks, for_patient, species_of
 from messages.asap.frame import Frame
 from messages.asap.normalization import padding, plain_fields
+from messages.asap.positions import (
+    AIR_PICKUP_ID_JURISDICTION,
+    AIR_SERIAL_NUMBER,
+    AIR_SERIAL_STATE,
+    DSP_DATE_FILLED,
+    DSP_DATE_SOLD,
+    DSP_DATE_WRITTEN,
+    DSP_DAYS_SUPPLY,
+    DSP_ERX_ORDER,
+    DSP_ERX_REFERENCE,
+    DSP_FILL_NUMBER,
+    DSP_PARTIAL_FILL,
+    DSP_PHARMACIST_NPI,
+    DSP_PRESCRIPTION_NUMBER,
+    DSP_PRODUCT_ID,
+    DSP_PRODUCT_ID_TYPE,
+    DSP_QUANTITY,
+    DSP_REFILLS_AUTHORIZED,
+    DSP_RXNORM_CODE,
+    DSP_RXNORM_TYPE,
+    DSP_STATUS,
+    PAT_ADDITIONAL_ID,
+    PAT_ADDITIONAL_ID_TYPE,
+    PAT_ANIMAL_NAME,
+    PAT_DATE_OF_BIRTH,
+    PAT_FIRST_NAME,
+    PAT_ID,
+    PAT_ID_JURISDICTION,
+    PAT_ID_TYPE,
+    PAT_LAST_NAME,
+    PAT_NAMES,
+    PAT_SPECIES,
+    PRE_DEA,
+    PRE_DEA_SUFFIX,
+    PRE_FIRST_NAME,
+    PRE_LAST_NAME,
+    PRE_LICENSE,
+    PRE_NPI,
+)
 from messages.asap.severities import CheckRules
 from messages.asap.table import clean, table
 from messages.asap.validation_errors import Fault, Finding, Ledger, Subject, printable
@@ -26,11 +70,15 @@ _NO_FAULTS: tuple[Fault, ...] = ()
 
 # The last fields of a Record: PRE, CDI, AIR, text, line, is_valid, faults.
 Rest = tuple[Sequence[str], tuple[Sequence[str], ...], Sequence[str], str, int, bool, tuple[Fault, ...]]
+# The fields of a segment, and the findings in them.
 Checked = tuple[Sequence[str], tuple[Finding, ...]]
 
 
 class Patient(NamedTuple):
-    """A PAT segment, for all dispensations after it. With ``is_zero`` its name is REPORT ZERO, and it is no person."""
+    """A PAT segment, which applies to all dispensations after it.
+
+    ``is_zero`` means that the name is REPORT ZERO: the record only states that the pharmacy dispensed nothing.
+    """
 
     text: str
     line: int
@@ -40,7 +88,10 @@ class Patient(NamedTuple):
 
 
 class SegmentReader:
-    """Split the segments of one kind, and pad them to the width of the version."""
+    """Split the segments of one type into fields, and pad them to the full width that the ASAP version defines.
+
+    ``may_be_padded`` is False if no field in the file has surrounding spaces, which saves a search in every segment.
+    """
 
     __slots__ = ("_escapes", "_is_clean", "_padding", "_separator", "blank")
 
@@ -53,7 +104,7 @@ class SegmentReader:
         self.blank = ("",) * (len(table(version)[segment]) + 1)
 
     def read(self, text: str) -> tuple[list[str], bool]:
-        """Return the plain fields (in PAT, ``[7]`` is PAT07), and True if a quick test proves that none has a fault."""
+        """Return the normalized fields, and True if the fast path shows that each field is valid by itself."""
         fields = text.split(self._separator)
         if missing := self.blank[len(fields) :]:
             fields += missing
@@ -63,15 +114,20 @@ class SegmentReader:
         return self.read_plain(text), False
 
     def read_plain(self, text: str) -> list[str]:
-        """Return the fields without escapes, stripped and folded."""
+        """Return the fields, unescaped and normalized."""
         fields = text.split(self._separator)
         if HIDDEN in text:
+            # HIDDEN begins the placeholder of an escaped delimiter.
             fields = [self._escapes.meant(field) for field in fields]
         return plain_fields([*fields, *self.blank[len(fields) :]])
 
 
 class RecordReader:
-    """Read and check the records of one file."""
+    """Read and validate the records of one file.
+
+    A ``Memo`` is a dictionary that caches a function's results. ``dates`` maps an invalid date to an empty string. Dates
+    in ASAP's CCYYMMDD form are compared as strings.
+    """
 
     def __init__(
         self, frame: Frame, version: str, rules: CheckRules, ledger: Ledger, *, may_be_padded: bool = True
@@ -89,25 +145,27 @@ class RecordReader:
         self._prescribers = Memo(partial(_read_prescriber, self.segments["PRE"], self.checks))
         self._numbers = Memo(lambda text: small_number(text, 999) or 0)
         self._today = rules.today.strftime("%Y%m%d")
-        self._ancient = date(rules.today.year - 120, 12, 31).strftime("%Y%m%d")
+        self._birth_date_cutoff = date(rules.today.year - 120, 12, 31).strftime("%Y%m%d")
 
     def patient(self, text: str, line: int) -> Patient:
         """Read and check a PAT segment."""
         pat, is_clean = self.segments["PAT"].read(text)
-        last, first, born = pat[7].upper(), pat[8].upper(), pat[18]
+        last_name, first_name, born_on = pat[PAT_LAST_NAME].upper(), pat[PAT_FIRST_NAME].upper(), pat[PAT_DATE_OF_BIRTH]
         if (
             is_clean
-            and born <= self._today
-            and self.dates[born]
-            and last not in PLACEHOLDERS
-            and first not in PLACEHOLDERS
-            and (pat[3] or not pat[2])
-            and (pat[6] or not pat[5])
-            and (pat[23].strip() if pat[20] == ANIMAL else not pat[23])
-            and (not pat[1] or (pat[2] and pat[3]))
+            and born_on <= self._today
+            and self.dates[born_on]
+            and last_name not in PLACEHOLDERS
+            and first_name not in PLACEHOLDERS
+            and (pat[PAT_ID] or not pat[PAT_ID_TYPE])
+            and (pat[PAT_ADDITIONAL_ID] or not pat[PAT_ADDITIONAL_ID_TYPE])
+            and (
+                pat[PAT_ANIMAL_NAME].strip() if pat[PAT_SPECIES] == ANIMAL else not pat[PAT_ANIMAL_NAME]
+            )  # Only animals have one.
+            and (not pat[PAT_ID_JURISDICTION] or (pat[PAT_ID_TYPE] and pat[PAT_ID]))
         ):
             return Patient(text, line, pat, NO_FINDINGS, False)
-        if last.strip() == "REPORT" and first.strip() == "ZERO":
+        if last_name.strip() == "REPORT" and first_name.strip() == "ZERO":
             return Patient(text, line, pat, NO_FINDINGS, True)
         return Patient(text, line, pat, self.checks.patient(pat), False)
 
@@ -121,128 +179,141 @@ class RecordReader:
         dsp_text, pre_text, cdi_texts, air_text = texts
         dsp, is_clean = self.segments["DSP"].read(dsp_text)
         pre, pre_findings = self._prescribers[pre_text]
-        air, air_findings = self._read_extra(air_text)
+        air, air_findings = self._read_additional_information(air_text)
         pat = patient.fields
         cdi: tuple[Sequence[str], ...] = ()
         faults = _NO_FAULTS
         is_valid = pharmacy.is_valid
-        if not (
-            is_clean
-            and not (patient.findings or pre_findings or air_findings or cdi_texts)
-            and self._is_faultless(pat, dsp)
-        ):
-            ingredients = self._ingredients(cdi_texts, line + 2)
+        has_findings = patient.findings or pre_findings or air_findings
+        if not is_clean or has_findings or cdi_texts or not self._passes_quick_checks(pat, dsp):
+            # The slow path. PRE is the segment after DSP, and is followed by the CDI segments and then by AIR.
+            ingredients = self._read_ingredients(cdi_texts, line + 2)
             cdi = tuple(ingredients.values())
-            if dsp[1] == VOID:
-                found = [(line, self._dispensing.void(dsp))]
+            if dsp[DSP_STATUS] == VOID:
+                findings_by_line = [(line, self._dispensing.void(dsp))]
             else:
-                found = self._look_closer(patient, dsp, ingredients, line)
-                pre_findings = for_patient(pre_findings, species_of(pat[20], pat[23], pat[7:12]), pre[4])
-                found += [(line + 1, pre_findings), (line + 2 + len(cdi_texts), air_findings)]
-            faults = self._note(found, dsp, pharmacy)
+                findings_by_line = self._run_all_checks(patient, dsp, ingredients, line)
+                species = species_of(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
+                pre_findings = for_patient(pre_findings, species, pre[PRE_LICENSE])
+                findings_by_line += [(line + 1, pre_findings), (line + 2 + len(cdi_texts), air_findings)]
+            faults = self._add_findings(findings_by_line, dsp, pharmacy)
             is_valid = is_valid and not any(fault.severity == "error" for fault in faults)
         text = self._terminator.join((patient.text, dsp_text, pre_text, *cdi_texts))
         if air_text:
             text += self._terminator + air_text
-        if HIDDEN in text:
+        if HIDDEN in text:  # The stored original keeps the sender's escape sequences.
             text = self._escapes.as_sent(text)
         return self._assemble(pharmacy, pat, dsp, (pre, cdi, air, text, line, is_valid, faults))
 
-    def _ingredients(self, texts: Sequence[str], first_line: int) -> dict[int, Sequence[str]]:
-        """Return the CDI segments by their lines. Some programs write an empty one after every record: it says nothing."""
-        read = (self.segments["CDI"].read(text)[0] for text in texts)
-        return {line: fields for line, fields in enumerate(read, start=first_line) if any(fields[1:])}
+    def _read_ingredients(self, texts: Sequence[str], first_line: int) -> dict[int, Sequence[str]]:
+        """Return the CDI segments by line. Empty ones, which some software adds to every record, are skipped."""
+        segments = (self.segments["CDI"].read(text)[0] for text in texts)
+        return {line: fields for line, fields in enumerate(segments, start=first_line) if any(fields[1:])}
 
     def _assemble(self, pharmacy: Pharmacy, pat: Sequence[str], dsp: Sequence[str], rest: Rest) -> Record:
-        product = dsp[8]
-        # The date sold of a void is not checked, so it must not count as a report of the dispenser (rule 42).
-        sold_on = "" if dsp[1] == VOID else self.dates[dsp[17]]
+        """Build the record. Its fields are passed by position, because keywords are slower."""
+        product = dsp[DSP_PRODUCT_ID]
+        if dsp[DSP_PRODUCT_ID_TYPE] == NDC:
+            product = self._dispensing.ndcs[product] or product
+        cdi = rest[1]
+        ingredient_ndcs = self._dispensing.ingredients(dsp, cdi) if cdi else ""
+        # The date sold of a void is not validated, so it must not count as a day that the dispenser reported (rule 42).
+        sold_on = "" if dsp[DSP_STATUS] == VOID else self.dates[dsp[DSP_DATE_SOLD]]
         return Record(
             pharmacy.index,
             pharmacy.dispenser,
-            _STATUSES.get(dsp[1], "new"),
-            dsp[2].strip(),
-            self.dates[dsp[5]],
-            self._numbers[dsp[6]],
-            self._dispensing.quantities[dsp[9]],
-            self._numbers[dsp[13]],
-            self._numbers[dsp[10]],
-            self._dispensing.ndcs[product] or product if dsp[7] == NDC else product,
-            self._dispensing.ingredients(dsp, rest[1]) if rest[1] else "",
-            self.dates[dsp[3]],
+            _STATUSES.get(dsp[DSP_STATUS], "new"),
+            dsp[DSP_PRESCRIPTION_NUMBER].strip(),
+            self.dates[dsp[DSP_DATE_FILLED]],
+            self._numbers[dsp[DSP_FILL_NUMBER]],
+            self._dispensing.quantities[dsp[DSP_QUANTITY]],
+            self._numbers[dsp[DSP_PARTIAL_FILL]],
+            self._numbers[dsp[DSP_DAYS_SUPPLY]],
+            product,
+            ingredient_ndcs,
+            self.dates[dsp[DSP_DATE_WRITTEN]],
             sold_on,
-            self.dates[pat[18]],
+            self.dates[pat[PAT_DATE_OF_BIRTH]],
             pat,
             dsp,
             *rest,
         )
 
-    def _is_faultless(self, pat: Sequence[str], dsp: Sequence[str]) -> bool:
-        """Return True if segments that are good by themselves also fit together. False proves nothing."""
-        filled, sold, days = dsp[5], dsp[17], self._numbers[dsp[10]]
+    def _passes_quick_checks(self, pat: Sequence[str], dsp: Sequence[str]) -> bool:
+        """Return True if fields that are valid by themselves are also consistent. False means "take the slow path"."""
+        filled, sold, days = dsp[DSP_DATE_FILLED], dsp[DSP_DATE_SOLD], self._numbers[dsp[DSP_DAYS_SUPPLY]]
         return bool(
-            dsp[3] <= filled <= self._today
+            dsp[DSP_DATE_WRITTEN] <= filled <= self._today
             and self.dates[filled]
-            and self.dates[dsp[3]]
-            and self._ancient < pat[18] <= filled
+            and self.dates[dsp[DSP_DATE_WRITTEN]]
+            and self._birth_date_cutoff < pat[PAT_DATE_OF_BIRTH] <= filled
             and (not sold or (filled <= sold <= self._today and self.dates[sold]))
-            and self._numbers[dsp[6]] <= self._numbers[dsp[4]]
-            and self._dispensing.quantities[dsp[9]]
+            and self._numbers[dsp[DSP_FILL_NUMBER]] <= self._numbers[dsp[DSP_REFILLS_AUTHORIZED]]
+            and self._dispensing.quantities[dsp[DSP_QUANTITY]]
             and 0 < days <= 365
-            and dsp[7] == NDC
-            and dsp[8]
-            and self._dispensing.ndcs[dsp[8]] == dsp[8]
-            and (not dsp[14] or self.checks.npi[dsp[14]])
-            and (not dsp[18]) is (not dsp[19])
-            and (not dsp[20]) is (not dsp[21])
+            and dsp[DSP_PRODUCT_ID_TYPE] == NDC
+            and dsp[DSP_PRODUCT_ID]
+            and self._dispensing.ndcs[dsp[DSP_PRODUCT_ID]] == dsp[DSP_PRODUCT_ID]
+            and (not dsp[DSP_PHARMACIST_NPI] or self.checks.npi[dsp[DSP_PHARMACIST_NPI]])
+            # Each of these pairs must be both present or both empty.
+            and (not dsp[DSP_RXNORM_TYPE]) is (not dsp[DSP_RXNORM_CODE])
+            and (not dsp[DSP_ERX_REFERENCE]) is (not dsp[DSP_ERX_ORDER])
         )
 
-    def _look_closer(
+    def _run_all_checks(
         self,
         patient: Patient,
         dsp: Sequence[str],
         cdi: Mapping[int, Sequence[str]],
         line: int,
     ) -> list[tuple[int, tuple[Finding, ...]]]:
-        found = [(patient.line, (*patient.findings, *self._dispensing.age(patient.fields, dsp)))]
-        found.append((line, self._dispensing.dispensation(dsp, len(cdi))))
-        for ordinal, (its_line, ingredient) in enumerate(cdi.items(), start=1):
-            found.append((its_line, self._dispensing.ingredient(ingredient, ordinal)))
-        return found
+        findings_by_line = [(patient.line, (*patient.findings, *self._dispensing.age(patient.fields, dsp)))]
+        findings_by_line.append((line, self._dispensing.dispensation(dsp, len(cdi))))
+        for ordinal, (ingredient_line, ingredient) in enumerate(cdi.items(), start=1):
+            findings_by_line.append((ingredient_line, self._dispensing.ingredient(ingredient, ordinal)))
+        return findings_by_line
 
-    def _note(
-        self, found: Sequence[tuple[int, tuple[Finding, ...]]], dsp: Sequence[str], pharmacy: Pharmacy
+    def _add_findings(
+        self, findings_by_line: Sequence[tuple[int, tuple[Finding, ...]]], dsp: Sequence[str], pharmacy: Pharmacy
     ) -> tuple[Fault, ...]:
-        prescription, filled_on = printable(dsp[2].strip()), self.dates[dsp[5]] or None
-        of: Subject = "void" if dsp[1] == VOID else "record"
-        noted = (
+        prescription, filled_on = (
+            printable(dsp[DSP_PRESCRIPTION_NUMBER].strip()),
+            self.dates[dsp[DSP_DATE_FILLED]] or None,
+        )
+        subject: Subject = "void" if dsp[DSP_STATUS] == VOID else "record"
+        faults_or_none = (
             self._ledger.note(
-                finding, line, pharmacy=pharmacy.label, prescription=prescription, fill_date=filled_on, of=of
+                finding, line, pharmacy=pharmacy.label, prescription=prescription, fill_date=filled_on, of=subject
             )
-            for line, findings in found
+            for line, findings in findings_by_line
             for finding in findings
         )
-        return tuple(fault for fault in noted if fault is not None)
+        return tuple(fault for fault in faults_or_none if fault is not None)
 
-    def _read_extra(self, text: str) -> Checked:
+    def _read_additional_information(self, text: str) -> Checked:
         if not text:
             return self.segments["AIR"].blank, NO_FINDINGS
         air, is_clean = self.segments["AIR"].read(text)
-        if is_clean and (air[1] or not air[2]) and not air[3] and not any(map(air.__getitem__, self._air_dates)):
+        if (
+            is_clean
+            and (air[AIR_SERIAL_STATE] or not air[AIR_SERIAL_NUMBER])
+            and not air[AIR_PICKUP_ID_JURISDICTION]
+            and not any(map(air.__getitem__, self._air_dates))  # Any date needs the slow path.
+        ):
             return air, NO_FINDINGS
         return air, self.checks.additional(air)
 
 
 def _read_prescriber(segment: SegmentReader, checks: FieldChecks, text: str) -> Checked:
     pre, is_clean = segment.read(text)
-    npi, dea = pre[1], pre[2]
+    npi, dea = pre[PRE_NPI], pre[PRE_DEA]
     if (
         is_clean
-        and (dea or (npi and not pre[3]))
+        and (dea or (npi and not pre[PRE_DEA_SUFFIX]))
         and (not dea or checks.dea[dea])
         and (not npi or checks.npi[npi])
-        and pre[5].upper() not in PLACEHOLDERS
-        and pre[6].upper() not in PLACEHOLDERS
+        and pre[PRE_LAST_NAME].upper() not in PLACEHOLDERS
+        and pre[PRE_FIRST_NAME].upper() not in PLACEHOLDERS
     ):
         return pre, NO_FINDINGS
     return pre, checks.prescriber(pre)

@@ -1,4 +1,8 @@
-"""Build the report on one file, in the stable shape for senders (rule 47)."""
+"""Build the file status report, which tells a pharmacy what was accepted from its file (rule 47).
+
+A ``Fault`` is one validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A void
+withdraws records that were reported earlier. Senders parse the report's JSON form, so it must stay stable.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +17,15 @@ from messages.answer import Status, status_of
 from messages.asap.validation_errors import Fault
 
 Form = Literal["records", "zero_report", "test", "void", "failed"]
-"""The form of a file: records, only zero reports, a test, a void of a whole transaction, or failed as a whole."""
+"""The kind of submission: records, only zero reports, a test, a void of an entire earlier file, or a file that failed."""
 
 Verdict = Literal["accepted", "partly_accepted", "refused", "failed", "zero_report", "test", "void"]
+"""One word for the result: the status if the file has records, and otherwise its form."""
 
 
 @dataclass(frozen=True, slots=True)
 class PharmacyCounts:
-    """The numbers of records of one PHA block. ``valid`` includes the records with warnings."""
+    """The record counts of one pharmacy in the file. ``valid`` includes the records with warnings."""
 
     dea: str
     ncpdp: str
@@ -37,10 +42,12 @@ class PharmacyCounts:
 
 @dataclass(frozen=True, slots=True)
 class FileReport:
-    """The report on one file. If there are many faults, it lists only some of them. ``faults_total`` counts all."""
+    """The status report for one file. ``faults`` may be truncated, and ``faults_total`` counts all of them."""
 
     version: str | None
+    """The ASAP version (TH01), or None if the header is unreadable."""
     transaction: str | None
+    """The sender's control number for the file (TH02)."""
     form: Form
     pharmacies: tuple[PharmacyCounts, ...]
     faults: tuple[Fault, ...]
@@ -48,18 +55,18 @@ class FileReport:
     zero_reports: int = 0
     zero_reports_in_error: int = 0
     voids: int = 0
-    """The number of records that a void of a whole transaction withdrew, plus the errors that kept others."""
+    """For a void of an entire file, the number of records that it voided, plus the errors that prevented others."""
     voids_in_error: int = 0
-    """The number of voids that withdrew nothing, if the programme counts them as errors (check R29)."""
+    """The number of voids that matched no record, if the program counts them as errors (check R29)."""
 
     @property
     def status(self) -> Status:
         """Return the outcome of the file. Every channel shows this value."""
         if self.form == "failed":
             return "refused"
-        return status_of(
-            self._records + self.zero_reports + self.voids, self._records_in_error + self.zero_reports_in_error
-        )
+        total = self._record_count + self.zero_reports + self.voids
+        rejected = self._rejected_record_count + self.zero_reports_in_error
+        return status_of(total, rejected)
 
     @property
     def verdict(self) -> Verdict:
@@ -70,11 +77,15 @@ class FileReport:
 
     @property
     def code(self) -> str | None:
-        """Return a code for programs if not all of the file took effect."""
-        if self.form in ("failed", "test"):
-            return "file_failed" if self.form == "failed" else "test_file"
+        """Return a machine-readable error code, or None if the whole file took effect."""
+        if self.form == "failed":
+            return "file_failed"
+        if self.form == "test":
+            return "test_file"
+        if self.verdict == "refused" and not self._record_count:
+            return "zero_report_refused"
         codes = {"partly_accepted": "partly_stored", "refused": "nothing_stored"}
-        return "zero_report_refused" if self.verdict == "refused" and not self._records else codes.get(self.status)
+        return codes.get(self.status)
 
     @property
     def text(self) -> str:
@@ -86,20 +97,20 @@ class FileReport:
         if self.form == "test":
             return "This is a test file. It was checked, and nothing of it is stored."
         if self.form == "void":
-            return _OF_VOID[self.status]
+            return _VOID_TEXTS[self.status]
         sentences = (
-            _sentence(_RECORD, self._records, self._records_in_error),
-            _sentence(_ZERO_REPORT, self.zero_reports, self.zero_reports_in_error),
+            _summarize_counts(_RECORD_PHRASES, self._record_count, self._rejected_record_count),
+            _summarize_counts(_ZERO_REPORT_PHRASES, self.zero_reports, self.zero_reports_in_error),
         )
         return " ".join(filter(None, sentences))
 
     @property
-    def _records(self) -> int:
-        return sum(one.total for one in self.pharmacies)
+    def _record_count(self) -> int:
+        return sum(pharmacy.total for pharmacy in self.pharmacies)
 
     @property
-    def _records_in_error(self) -> int:
-        return sum(one.with_errors for one in self.pharmacies) + self.voids_in_error
+    def _rejected_record_count(self) -> int:
+        return sum(pharmacy.with_errors for pharmacy in self.pharmacies) + self.voids_in_error
 
     def as_json(self) -> dict[str, JsonValue]:
         """Return the report in its stable shape."""
@@ -118,7 +129,7 @@ class FileReport:
         }
 
 
-_OF_VOID: Mapping[Status, str] = MappingProxyType(
+_VOID_TEXTS: Mapping[Status, str] = MappingProxyType(
     {
         "accepted": "The void is accepted.",
         "partly_accepted": "Not all of the transaction is withdrawn: the faults say why.",
@@ -127,18 +138,18 @@ _OF_VOID: Mapping[Status, str] = MappingProxyType(
 )
 
 
-_RECORD = ("record", "is accepted", "are accepted", "is not accepted", "are not accepted")
-_ZERO_REPORT = ("zero report", "counts", "count", "does not count", "do not count")
+_RECORD_PHRASES = ("record", "is accepted", "are accepted", "is not accepted", "are not accepted")
+_ZERO_REPORT_PHRASES = ("zero report", "counts", "count", "does not count", "do not count")
 
 
-def _sentence(words: tuple[str, str, str, str, str], total: int, in_error: int) -> str:
-    """Return a sentence with the number of good or bad parts, or an empty text if there are none."""
-    noun, is_good, are_good, is_bad, are_bad = words
+def _summarize_counts(phrases: tuple[str, str, str, str, str], total: int, in_error: int) -> str:
+    """Return a sentence that says how many items were accepted or rejected, or an empty string if there are none."""
+    noun, is_good, are_good, is_bad, are_bad = phrases
     if not total:
         return ""
     if not in_error:
         return f"The {noun} {is_good}." if total == 1 else f"All {total} {noun}s {are_good}."
-    named = f"The {noun}" if total == 1 else f"{in_error} of {total} {noun}s"
+    subject = f"The {noun}" if total == 1 else f"{in_error} of {total} {noun}s"
     if in_error == 1:
-        return f"{named} {is_bad}: correct it and send it again."
-    return f"{named} {are_bad}: correct them and send them again."
+        return f"{subject} {is_bad}: correct it and send it again."
+    return f"{subject} {are_bad}: correct them and send them again."

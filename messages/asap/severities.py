@@ -1,4 +1,7 @@
-"""Load the checks of files and records, with the programme's severities (rule 46)."""
+"""Load the validation checks for files and records, and apply the severities that the state program has configured (rule 46).
+
+A check whose ID begins with F applies to a whole file, and one that begins with R to a single record.
+"""
 
 from __future__ import annotations
 
@@ -15,66 +18,78 @@ from messages.errors import Misconfigured
 from messages.values.identifiers import NDC_DIGITS
 
 Severity = Literal["file", "error", "warning"]
+"""``file`` rejects the whole file, ``error`` rejects one record, and ``warning`` rejects nothing."""
 Setting = Literal["file", "error", "warning", "off"]
+"""A configured severity. ``off`` disables the check."""
 
 
 class Check(NamedTuple):
-    """A check with its default severity and its texts. ``effect`` replaces the usual ending; ``none``: there is no ending."""
+    """A row of ``checks.csv``: a check's default severity and its message templates."""
 
     severity: Severity
     problem: str
     what_to_do: str
     for_vendor: str
+    """The technical explanation, for the vendor of the pharmacy's software."""
     effect: str
+    """Replaces the message's standard last sentence, which says whether the data was stored. ``none`` omits that sentence."""
 
 
-def _load() -> Mapping[str, Check]:
+def _load_checks() -> Mapping[str, Check]:
     text = resources.files("messages.asap").joinpath("checks.csv").read_text("utf-8")
     rows: Iterator[dict[str, Any]] = csv.DictReader(text.splitlines())
     return MappingProxyType({row.pop("id"): Check(**row) for row in rows})
 
 
-CHECKS = _load()
-"""Checks by id. A case with a severity or texts of its own has a suffix, as in ``R17.prescriber``. Reports show ``R17``."""
+CHECKS = _load_checks()
+"""The checks by ID. A variant with its own severity or texts has a suffix, as in ``R17.prescriber``. Reports show ``R17``."""
 # A file that fails one of these checks cannot be read, so no setting can change their severity.
 FIXED = frozenset({"F01", "F02", "F03", "F04", "F05", "F07", "F15"})
 # These checks protect the fields that identify a record (rule 48). So no setting can accept such a record.
 IDENTIFYING = frozenset({"R02", "R03", "R03.zero", "R08", "R11", "R13.identity", "R14.identity", "R18"})
-# The store decides these checks. No setting can change them (rule 48).
+# These checks run against stored data, for example to find duplicates. No setting can change them (rule 48).
 OF_THE_STORE = frozenset({"F11", "R30", "R32", "R32.revised", "R33", "R33.file", "R34"})
 RECORD_CHECKS = frozenset(check.partition(".")[0] for check in CHECKS if check.startswith("R")) - OF_THE_STORE
-"""The checks that can refuse a record, by default or by a setting."""
+"""The checks that can reject a record, either by default or through a setting."""
 
 
 def severity_faults(severities: Mapping[str, object]) -> list[str]:
-    """Return a sentence without full stop for each severity that cannot be set."""
-    return [fault for check, setting in severities.items() if (fault := _severity_fault(check, setting))]
+    """Return an error message, without a final period, for each severity setting that is not allowed."""
+    return [fault for check, setting in severities.items() if (fault := _explain_invalid_setting(check, setting))]
 
 
-def _severity_fault(check: str, setting: object) -> str:
-    faults = (
-        (check not in CHECKS, "is no check"),
-        (setting not in get_args(Setting), f"must be one of {', '.join(get_args(Setting))}"),
-        (check in FIXED and setting != "file", "always fails the file"),
-        (check in IDENTIFYING and setting != "error", "always keeps the record out"),
-        (check in OF_THE_STORE and setting != CHECKS[check].severity, "is decided by the store and stays as it is"),
-        (check.startswith("R") and setting == "file", "is about one record and cannot fail the whole file"),
-        (check.startswith("F") and setting == "error", "is about the whole file and cannot keep one record out"),
-    )
-    return next((f"{check} {why}" for applies, why in faults if applies), "")
+def _explain_invalid_setting(check: str, setting: object) -> str:
+    """Return why the check cannot have this severity, or an empty string if it can."""
+    reason = ""
+    if check not in CHECKS:
+        reason = "is no check"
+    elif setting not in get_args(Setting):
+        reason = f"must be one of {', '.join(get_args(Setting))}"
+    elif check in FIXED and setting != "file":
+        reason = "always fails the file"
+    elif check in IDENTIFYING and setting != "error":
+        reason = "always keeps the record out"
+    elif check in OF_THE_STORE and setting != CHECKS[check].severity:
+        reason = "is decided by the store and stays as it is"
+    elif check.startswith("R") and setting == "file":
+        reason = "is about one record and cannot fail the whole file"
+    elif check.startswith("F") and setting == "error":
+        reason = "is about the whole file and cannot keep one record out"
+    return f"{check} {reason}" if reason else ""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckRules:
-    """The programme's limits and severities for one submission.
+    """The state program's limits and severities for validating one submission.
 
     Args:
-        today: the date in the programme's time zone. Later dates are in the future (checks R04, F12).
-        now: the moment in that zone, for the creation time (check F12). None compares the date alone.
-        clock_minutes_ahead: how many minutes a sender's clock may be fast (check F12).
-        severities: severity by check. ``R17`` covers all its cases, ``R17.prescriber`` one of them. ``off`` drops a check.
-        faults_listed: how many faults a report lists. It always has their true number.
-
+        today: the date in the program's time zone. Later dates are in the future (checks R04, F12).
+        now: the current time in that zone, for checking a file's creation time (F12). If None, only the date is compared.
+        clock_minutes_ahead: how many minutes fast a sender's clock may be (check F12).
+        severities: the severity by check. ``R17`` covers all its variants, and ``R17.prescriber`` only one.
+        versions: the ASAP versions that are accepted.
+        faults_listed: the maximum number of validation errors that a report lists. It always states the true total.
+        chunk_records: how many records the reader yields at a time.
     """
 
     today: date
@@ -97,7 +112,7 @@ class CheckRules:
             raise Misconfigured(f"ASAP versions not known here: {', '.join(sorted(unknown))}")
 
     def severity(self, check: str) -> Setting:
-        """Return the severity of a check or of one of its cases: the setting, else the default."""
+        """Return the configured severity of a check or variant, or else its default."""
         if check in IDENTIFYING:
             return "error"
         setting = self.severities.get(check) or self.severities.get(check.partition(".")[0])

@@ -1,7 +1,10 @@
-"""Cut ASAP files of any size into records, for an import. One stream may have many transactions.
+"""Split ASAP files of any size into records, for a data import. One stream may contain many transactions (TH to TT).
 
-Unlike ``reader``, this cannot look at the whole file first. So it checks no counts, and a fault in the order of segments keeps
-only its own record out.
+A record consists of the segments PHA (pharmacy), PAT (patient), DSP (dispensation), and then PRE (prescriber), CDI
+(ingredients) and AIR (additional information). IS names the sender, and TP ends a pharmacy's section.
+
+Unlike ``reader.py``, this cannot scan the whole file first. It therefore does not verify the trailers' counts, and a
+misplaced segment rejects only the record that it affects.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from typing import IO, Final, NamedTuple
 
 from messages.asap.escapes import ESCAPE, HIDDEN, Escapes
 from messages.asap.frame import Frame, open_frame
+from messages.asap.positions import PAT_FIRST_NAME, PAT_LAST_NAME
 from messages.asap.table import VERSIONS
 from messages.asap.validation_errors import Finding
 from messages.asap.values import Header
@@ -21,13 +25,13 @@ from messages.errors import Malformed
 from messages.files.text import decode, encode, encoding_of
 
 OLD_VERSION: Final = "4.1"
-"""Only imports take this version. Its fields are in the places of 4.2."""
+"""Only imports accept this version. Its fields have the same positions as in 4.2."""
 IMPORTED_VERSIONS: Final = (OLD_VERSION, *VERSIONS)
 _BLOCK_BYTES: Final = 64 * 1024
 _SEGMENT_BYTES_MAX: Final = 64 * 1024
 _RECORD_SEGMENTS_MAX: Final = 200  # a compound has at most 99 ingredients
-_PAT_FIELDS_LEAST: Final = 17  # up to the date of birth
-_OF_RECORD: Final = frozenset({"PRE", "CDI", "AIR"})
+_PAT_FIELDS_MIN: Final = 17  # up to the date of birth
+_FOLLOWS_DSP: Final = frozenset({"PRE", "CDI", "AIR"})
 _ENDS_RECORD: Final = frozenset({"DSP", "PAT", "TP", "PHA", "IS", "TT", "TH"})
 _PADDING: Final = " \t\r\n\x1a\ufeff"
 
@@ -41,110 +45,119 @@ class Transaction(NamedTuple):
 
 
 class CutRecord(NamedTuple):
-    """PHA, PAT, DSP and what follows them. ``line`` is the number of DSP. A record with a ``fault`` must not be stored."""
+    """The text of one record: PHA, PAT, DSP and the segments that follow them."""
 
     transaction: Transaction
     line: int
+    """The number of the DSP segment in the file."""
     text: str
     fault: str
+    """An error message if the record is damaged and must not be stored, and otherwise empty."""
 
 
 def is_asap(stream: IO[bytes]) -> bool:
     """Return whether a seekable stream begins as an ASAP file does."""
-    start = next(_blocks_of(stream), b"")
+    start = next(_read_blocks(stream), b"")
     stream.seek(0)
     text = decode(start[:4096]).lstrip(_PADDING)
     return text.startswith("TH") and not text[2:3].isalnum() and text[3:4].isdigit()
 
 
 def records_of(stream: IO[bytes]) -> Iterator[CutRecord]:
-    """Yield the records of a seekable stream. Zero reports are no records.
+    """Yield the records of a seekable stream. Zero reports, which state that nothing was dispensed, are skipped.
 
     Raises:
         Malformed: a header cannot be used, or the file is cut off. The records before that place were yielded.
     """
-    blocks = _blocks_of(stream)
+    blocks = _read_blocks(stream)
     start = next(blocks, b"")
     frame = open_frame(start)
     if isinstance(frame, Finding):
         raise Malformed(f"Its first segment is no ASAP header with a terminator in TH09 (check {frame.check}).")
-    cutter = _Cutter(frame)
-    for pieces in _segments_of(chain([start[frame.start :]], blocks), frame):
-        yield from cutter.records_in(pieces)
-    if cutter.transaction is not None:
-        raise Malformed(f"It ends after segment {cutter.line} without TT, so it is cut off. Copy it again.")
+    splitter = _RecordSplitter(frame)
+    for segments in _split_segments(chain([start[frame.start :]], blocks), frame):
+        yield from splitter.split(segments)
+    if splitter.transaction is not None:
+        raise Malformed(f"It ends after segment {splitter.line} without TT, so it is cut off. Copy it again.")
 
 
-class _Cutter:
-    """Walk over the segments. A fault in PHA or PAT counts for all records below it."""
+class _RecordSplitter:
+    """Group segments into records. An error in a PHA or PAT segment applies to all records below it."""
 
     def __init__(self, frame: Frame) -> None:
         self._separator, self._terminator = frame.separator, frame.terminator
         self._escapes = Escapes(frame.separator, frame.terminator)
         self.transaction: Transaction | None = None
         self.line = self._record_line = 0
-        self._record: list[str] = []
+        self._record: list[str] = []  # The segments of the record that is being collected.
         self._pha = self._pat = self._pha_fault = self._pat_fault = self._fault = ""
 
-    def records_in(self, pieces: Iterable[str]) -> Iterator[CutRecord]:
+    def split(self, segments: Iterable[str]) -> Iterator[CutRecord]:
         """Yield the records that end in the next segments."""
-        for piece in pieces:
+        for segment in segments:
             self.line += 1
-            name = piece.partition(self._separator)[0]
+            name = segment.partition(self._separator)[0]
             if self._record and name not in _ENDS_RECORD and len(self._record) < _RECORD_SEGMENTS_MAX:
-                self._record.append(piece)
-                if name not in _OF_RECORD:
-                    self._fault = self._fault or self._unknown()
+                self._record.append(segment)
+                if name not in _FOLLOWS_DSP:
+                    self._fault = self._fault or self._describe_unknown_segment()
                 continue
             if self._record:
                 if not _is_zero_report(self._pat, self._separator):
-                    yield self._finished()
+                    yield self._build_record()
                 if name == "DSP" and self._has_swallowed_patient(self._record[-1]):
                     self._pat, self._pat_fault = "", f"Segment {self.line - 1} has no terminator before the next PAT"
                 self._record = []
-            self._begin(name, piece)
+            self._read_segment_outside_record(name, segment)
 
-    def _begin(self, name: str, piece: str) -> None:
+    def _read_segment_outside_record(self, name: str, segment: str) -> None:
+        """Start a new transaction, pharmacy, patient or record, depending on the segment."""
         if name == "TH":
-            header = _header(piece, self._separator, self.line)
+            header = _read_header(segment, self._separator, self.line)
             self.transaction = Transaction(header, self._separator, self._terminator)
         elif self.transaction is None:
             raise Malformed(f"Segment {self.line} follows the end of the transaction (TT).")
         if name == "PAT":
-            self._pat, self._pat_fault = piece, ""
-        elif name == "DSP" or name in _OF_RECORD:
-            self._record = [self._pha or f"PHA{self._separator}", self._pat or f"PAT{self._separator}", piece]
+            self._pat, self._pat_fault = segment, ""
+        elif name == "DSP" or name in _FOLLOWS_DSP:
+            self._record = [self._pha or f"PHA{self._separator}", self._pat or f"PAT{self._separator}", segment]
             self._record_line, self._fault = self.line, self._pha_fault or self._pat_fault
             if name != "DSP":
                 self._fault = f"Segment {self.line} belongs to no DSP segment; a terminator may be missing"
         elif name in _ENDS_RECORD:
-            self._pha = piece if name == "PHA" else ""
+            self._pha = segment if name == "PHA" else ""
             self._pat = self._pha_fault = self._pat_fault = ""
             if name == "TT":
                 self.transaction = None
         elif self._pat:
-            self._pat_fault = self._unknown()
+            self._pat_fault = self._describe_unknown_segment()
         elif self._pha:
-            self._pha_fault = self._unknown()
+            self._pha_fault = self._describe_unknown_segment()
 
-    def _finished(self) -> CutRecord:
+    def _build_record(self) -> CutRecord:
         assert self.transaction is not None
         text = self._terminator.join(self._record)
-        text = self._escapes.as_sent(text) if HIDDEN in text else text
+        text = self._escapes.as_sent(text) if HIDDEN in text else text  # Restore escaped delimiters.
         return CutRecord(self.transaction, self._record_line, text, self._fault)
 
-    def _unknown(self) -> str:
+    def _describe_unknown_segment(self) -> str:
         return f"Segment {self.line} is unknown; a value may contain the terminator"
 
-    def _has_swallowed_patient(self, piece: str) -> bool:
+    def _has_swallowed_patient(self, segment: str) -> bool:
         """Return whether a segment runs on into a PAT. The next fill would then go to the wrong person."""
-        return piece.partition(f"PAT{self._separator}")[2].count(self._separator) >= _PAT_FIELDS_LEAST
+        return segment.partition(f"PAT{self._separator}")[2].count(self._separator) >= _PAT_FIELDS_MIN
 
 
-def _header(text: str, separator: str, line: int) -> Header:
+def _read_header(text: str, separator: str, line: int) -> Header:
     fields = [field.strip() for field in (*text.split(separator), *[""] * 7)]
+    _, version, control_number, transaction_type, _, created_on, created_time, file_type = fields[:8]
     header = Header(
-        fields[1].upper(), fields[2], fields[5], fields[6], fields[3].zfill(2) == "04", fields[7].upper() == "T"
+        version=version.upper(),
+        control_number=control_number,
+        created_on=created_on,
+        created_time=created_time,
+        voids=transaction_type.zfill(2) == "04",
+        is_test=file_type.upper() == "T",
     )
     if header.version not in IMPORTED_VERSIONS:
         raise Malformed(f"Segment {line}: TH01 must be one of {', '.join(IMPORTED_VERSIONS)}.")
@@ -158,29 +171,32 @@ def _header(text: str, separator: str, line: int) -> Header:
 def _is_zero_report(pat: str, separator: str) -> bool:
     if "ZERO" not in pat.upper():
         return False
-    return [name.strip().upper() for name in pat.split(separator)[7:9]] == ["REPORT", "ZERO"]
+    names = pat.split(separator)[PAT_LAST_NAME : PAT_FIRST_NAME + 1]
+    return [name.strip().upper() for name in names] == ["REPORT", "ZERO"]
 
 
-def _segments_of(blocks: Iterator[bytes], frame: Frame) -> Iterator[list[str]]:
+def _split_segments(blocks: Iterator[bytes], frame: Frame) -> Iterator[list[str]]:
     """Yield the segments that have any text, some at a time. Only TT may lack its terminator."""
-    mark, rest = encode(frame.terminator, frame.encoding), b""
+    terminator_bytes, rest = encode(frame.terminator, frame.encoding), b""
     escapes, padding = Escapes(frame.separator, frame.terminator), _PADDING.replace(frame.separator, "")
-    for block in chain(blocks, [b""]):
-        unread = rest + block
-        # Whether a terminator is escaped shows only with the byte behind it.
-        held = ESCAPE.encode() + mark if block and unread.endswith(ESCAPE.encode() + mark) else b""
-        whole, _, rest = escapes.hide(unread.removesuffix(held), frame.encoding).rpartition(mark)
-        rest += held
+    escaped_terminator = ESCAPE.encode() + terminator_bytes
+    for block in chain(blocks, [b""]):  # The empty block flushes what was held back.
+        buffer = rest + block
+        # Whether a terminator is escaped depends on the next byte, so one at the end waits for the next block.
+        held_back = escaped_terminator if block and buffer.endswith(escaped_terminator) else b""
+        complete, _, rest = escapes.hide(buffer.removesuffix(held_back), frame.encoding).rpartition(terminator_bytes)
+        rest += held_back
         if len(rest) > _SEGMENT_BYTES_MAX:
             raise Malformed(f"A segment has more than {_SEGMENT_BYTES_MAX:,} bytes. Is its terminator missing?")
-        pieces = (piece.strip(padding) for piece in decode(whole, frame.encoding).split(frame.terminator))
-        yield [piece for piece in pieces if piece.strip(frame.separator)]
-    if (last := decode(rest, frame.encoding).strip(padding + HIDDEN)).startswith(f"TT{frame.separator}"):
+        segments = (segment.strip(padding) for segment in decode(complete, frame.encoding).split(frame.terminator))
+        yield [segment for segment in segments if segment.strip(frame.separator)]
+    last = decode(rest, frame.encoding).strip(padding + HIDDEN)
+    if last.startswith(f"TT{frame.separator}"):
         yield [last]
 
 
-def _blocks_of(stream: IO[bytes]) -> Iterator[bytes]:
-    """Yield the bytes of a stream; UTF-16 as UTF-8."""
+def _read_blocks(stream: IO[bytes]) -> Iterator[bytes]:
+    """Yield the stream in blocks of bytes, converting UTF-16 to UTF-8."""
     encoding = encoding_of(stream.read(4))
     stream.seek(0)
     blocks = iter(partial(stream.read, _BLOCK_BYTES), b"")

@@ -1,10 +1,20 @@
-"""Check in a first pass that the file is complete and in order (checks F03 to F10, F13, F15; rule 46)."""
+"""Check that an ASAP file is complete and that its segments are in order (checks F03 to F10, F13, F15; rule 46).
+
+This is the first of two passes over a file. The header TH and the trailer TT enclose the file. IS names the sender. Each
+pharmacy's block runs from PHA to the trailer TP, and contains patients (PAT) and their dispensations (DSP, PRE, CDI,
+AIR). Both trailers state a segment count.
+
+A ``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the found and expected values. The
+``Ledger`` collects findings for the file status report, and ``ledger.failed`` says whether one of them rejects the whole
+file.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
 from types import MappingProxyType
+from typing import Literal
 
 from messages.asap.frame import Frame
 from messages.asap.severities import CheckRules
@@ -30,51 +40,55 @@ FOLLOWERS: Mapping[str, frozenset[str]] = MappingProxyType(
 )
 _COUNTED = frozenset({"PHA", "TP", "TT"})
 _FRAMING = ("IS", "PHA", "TP", "TT")
-_WITHDRAWN = frozenset({"PLN", "RX", "RPH", "IR", "CSR"})  # segments of ASAP 3.0
+_OBSOLETE = frozenset({"PLN", "RX", "RPH", "IR", "CSR"})  # segments of ASAP 3.0
+_UNKNOWN_NAMES_MAX = 20
 
 
 class Structure:
-    """Walk over the segments once. Note the first cause of a broken order, and every wrong count."""
+    """Scan the segments once, and report the first cause of a broken order and every wrong count."""
 
     def __init__(self, frame: Frame, header: Header, rules: CheckRules, ledger: Ledger) -> None:
         self._frame, self._header, self._rules, self._ledger = frame, header, rules, ledger
         self.content = ContentDigest(frame.separator)
-        self._count = 0
-        self._block_at = 0
-        self._last, self._last_text = "", ""
-        self._unknown: set[str] = set()
-        self._in_doubt: tuple[str, int] | None = None
+        self._line = 0  # The number of the current segment, from 1.
+        self._block_start = 0  # The number of the latest PHA segment.
+        self._previous_name, self._previous_text = "", ""
+        self._unknown_names: set[str] = set()
+        # The ID and number of a segment that may have lost its terminator. The count in TP will settle it.
+        self._suspected_lost_terminator: tuple[str, int] | None = None
 
     def walk(self) -> None:
-        """Note every fault of the structure. If none of them fails the file, its records can be read."""
+        """Add every structural error to the ledger. If none of them rejects the file, its records can be read."""
         separator = self._frame.separator
         # One empty field too many is common and harmless, so one more is allowed.
-        most = {name: len(fields) + 1 for name, fields in table(self._header.version).items()}
-        followers = dict(FOLLOWERS) | ({"TH": frozenset({"TT"})} if self._header.voids else {})
+        separators_max = {name: len(fields) + 1 for name, fields in table(self._header.version).items()}
+        followers = dict(FOLLOWERS)
+        if self._header.voids:  # A file that voids an earlier one has only a header and a trailer.
+            followers["TH"] = frozenset({"TT"})
         allowed: frozenset[str] = frozenset({"TH"})
         for window in self._frame.windows():
-            if self._passes_limit(window):
+            if self._exceeds_limit(window):
                 return
             # TH is left out: the creation time, the number and the version do not change the content.
-            self.content.add_segments(window if self._count else window[1:])
-            for piece in window:
-                self._count += 1
-                name = piece.partition(separator)[0]
-                if name not in allowed or piece.count(separator) > most[name] or "\n" in piece:
-                    verdict = self._look_closer(name, piece, allowed)
-                    if verdict == "stop":
+            self.content.add_segments(window if self._line else window[1:])
+            for segment in window:
+                self._line += 1
+                name = segment.partition(separator)[0]
+                if name not in allowed or segment.count(separator) > separators_max[name] or "\n" in segment:
+                    action = self._diagnose_segment(name, segment, allowed)
+                    if action == "stop":
                         return
-                    if verdict == "skip":
+                    if action == "skip":
                         continue
-                self._last, self._last_text, allowed = name, piece, followers[name]
+                self._previous_name, self._previous_text, allowed = name, segment, followers[name]
                 if name in _COUNTED:
-                    self._check_count(name, piece)
+                    self._check_count(name, segment)
         self._check_end()
 
-    def _passes_limit(self, window: list[str]) -> bool:
-        rules, first = self._rules, self._count + 1
-        if self._count + len(window) > rules.segments_max:
-            self._ledger.note(Finding("F15", "", expected=f"{rules.segments_max} segments"), 0)
+    def _exceeds_limit(self, window: list[str]) -> bool:
+        rules, first = self._rules, self._line + 1
+        if self._line + len(window) > rules.segments_max:
+            self._ledger.note(Finding("F15", "", expected=f"{rules.segments_max} segments"), line=0)
             return True
         longest = max(window, key=len)
         if len(longest) > rules.segment_chars_max:
@@ -83,134 +97,150 @@ class Structure:
             return True
         return False
 
-    def _look_closer(self, name: str, piece: str, allowed: frozenset[str]) -> str:
-        """Note why a segment is out of order or too long. Return how to continue: go on, skip it, or stop."""
-        if self._last == "TT" and self._unknown and self._ledger.failed:
-            pass  # the unknown segment is the cause
-        elif self._last == "TT":
-            self._note("F13", "")
-        elif name in allowed:
-            if not self._swallows(name, piece):
-                if "\n" in piece:
-                    self._note("F04.line", name)
-                return "go on"
-            self._note("F04", name)
-        elif name not in FOLLOWERS:
-            if name not in self._unknown and len(self._unknown) < 20:
-                self._unknown.add(name)
-                self._note("F06", "", _unknown(name))
+    def _diagnose_segment(
+        self, name: str, segment: str, allowed: frozenset[str]
+    ) -> Literal["continue", "skip", "stop"]:
+        """Report a segment that is misplaced or has too many fields or a line break. Return what the scan does next."""
+        if self._previous_name == "TT":
+            if not self._has_failed_on_unknown_segment():
+                self._add_finding("F13", "")
+            return "stop"
+        if name in allowed:
+            if self._lacks_terminator(name, segment):
+                self._add_finding("F04", name)
+                return "stop"
+            if "\n" in segment:
+                self._add_finding("F04.line", name)
+            return "continue"
+        if name not in FOLLOWERS:
+            if name not in self._unknown_names and len(self._unknown_names) < _UNKNOWN_NAMES_MAX:
+                self._unknown_names.add(name)
+                self._add_finding("F06", "", _describe_unknown_segment(name))
             return "skip"
-        elif self._unknown and self._ledger.failed:
-            pass  # the unknown segment is the cause
-        elif self._last and self._swallows(self._last, self._last_text, lost_before=name):
-            self._ledger.note(Finding("F04", self._last), self._count - 1)
-        elif name == "TH":
-            self._note("F13", "TH", fails=True)
-        else:
-            self._out_of_order(name, allowed)
+        if not self._has_failed_on_unknown_segment():
+            self._report_misplaced_segment(name, allowed)
         return "stop"
 
-    def _swallows(self, name: str, piece: str, lost_before: str | None = None) -> bool:
-        """Return whether a field of this segment ends with the id of a segment that may follow. Then a terminator is missing.
+    def _has_failed_on_unknown_segment(self) -> bool:
+        """Return whether an unknown segment already explains the failure, so that its consequences need no report."""
+        return bool(self._unknown_names) and self._ledger.failed
 
-        A person may be called BLAIR or Pat, so in a name AIR and PAT alone prove nothing. They do if the next segment
-        (``lost_before``) needs that one before it, or if TP01 counts one segment more.
+    def _report_misplaced_segment(self, name: str, allowed: frozenset[str]) -> None:
+        if self._previous_name and self._lacks_terminator(self._previous_name, self._previous_text, lost_before=name):
+            self._ledger.note(Finding("F04", self._previous_name), self._line - 1)
+        elif name == "TH":
+            self._add_finding("F13", "TH", fails=True)
+        else:
+            self._report_wrong_order(name, allowed)
+
+    def _lacks_terminator(self, name: str, segment: str, lost_before: str | None = None) -> bool:
+        """Return whether the segment runs into the next one, as in ``DSP*...*01PRE*...``.
+
+        The sign is a field that ends with the ID of a segment that may follow. But a person may be named BLAIR or PAT, so
+        in a name field these two IDs prove nothing by themselves. They do if the next segment (``lost_before``) can
+        follow the lost one, or if TP01 later counts one segment more than was seen.
         """
         fields = table(self._header.version)[name]
-        for position, value in enumerate(piece.split(self._frame.separator)[1:-1]):
-            for lost in FOLLOWERS[name]:
-                if not value.endswith(lost):
+        for position, value in enumerate(segment.split(self._frame.separator)[1:-1]):
+            for candidate in FOLLOWERS[name]:
+                if not value.endswith(candidate):
                     continue
                 if lost_before is not None:
-                    if lost_before in FOLLOWERS[lost]:
+                    if lost_before in FOLLOWERS[candidate]:
                         return True
                     continue
                 is_name = position < len(fields) and "Name" in fields[position].title
-                behind_line_end = value[: -len(lost)].rstrip(" ").endswith(("\r", "\n"))
-                if behind_line_end or not is_name or lost not in {"PAT", "AIR"}:
+                behind_line_end = value[: -len(candidate)].rstrip(" ").endswith(("\r", "\n"))
+                if behind_line_end or not is_name or candidate not in {"PAT", "AIR"}:
                     return True
-                self._in_doubt = name, self._count
+                self._suspected_lost_terminator = name, self._line
         return False
 
-    def _out_of_order(self, name: str, allowed: frozenset[str]) -> None:
-        missing = next((lost for lost in _FRAMING if lost in allowed and name in FOLLOWERS[lost]), None)
+    def _report_wrong_order(self, name: str, allowed: frozenset[str]) -> None:
+        missing = next(
+            (candidate for candidate in _FRAMING if candidate in allowed and name in FOLLOWERS[candidate]), None
+        )
         if missing is None and name == "TT":
-            missing = next((lost for lost in _FRAMING if lost in allowed), "TP")
+            missing = next((candidate for candidate in _FRAMING if candidate in allowed), "TP")
         if missing:
-            self._note("F05", missing)
+            self._add_finding("F05", missing)
         else:
-            self._note("F07", name, expected=" or ".join(sorted(allowed)))
+            self._add_finding("F07", name, expected=" or ".join(sorted(allowed)))
 
-    def _check_count(self, name: str, piece: str) -> None:
+    def _check_count(self, name: str, segment: str) -> None:
         if name == "PHA":
-            self._block_at = self._count
+            self._block_start = self._line
         elif name == "TP":
-            self._check_block(piece)
+            self._check_block(segment)
         else:
-            self._check_trailer(piece)
+            self._check_trailer(segment)
 
-    def _check_block(self, piece: str) -> None:
-        found = _field(piece, 1, self._frame.separator)
-        true_count = self._count - self._block_at + 1
-        self._check_width("TP", piece)
-        if self._in_doubt is not None and self._in_doubt[1] > self._block_at and _is_count(found, true_count + 1):
-            name, at = self._in_doubt
-            self._ledger.note(Finding("F04", name), at)
-            self._count += 1  # TT02 counts the segment without its own line
-        elif not self._unknown and not _is_count(found, true_count):
-            self._note("F10", "TP01", shown(found), true_count)
+    def _check_block(self, segment: str) -> None:
+        stated_count = _get_field(segment, 1, self._frame.separator)
+        true_count = self._line - self._block_start + 1
+        self._check_width("TP", segment)
+        suspected_name, suspected_line = self._suspected_lost_terminator or ("", 0)
+        if suspected_line > self._block_start and _states_count(stated_count, true_count + 1):
+            self._ledger.note(Finding("F04", suspected_name), suspected_line)
+            self._line += 1  # TT02 also counts the segment that was swallowed.
+        elif not self._unknown_names and not _states_count(stated_count, true_count):
+            self._add_finding("F10", "TP01", shown(stated_count), true_count)
 
-    def _check_trailer(self, piece: str) -> None:
-        control, count = (_field(piece, position, self._frame.separator) for position in (1, 2))
-        self._check_width("TT", piece)
+    def _check_trailer(self, segment: str) -> None:
+        control, count = (_get_field(segment, position, self._frame.separator) for position in (1, 2))
+        self._check_width("TT", segment)
         if not 0 < len(self._header.control_number) <= NUMBER_MAX:
-            # No setting allows this: check F11 needs the number to recognise the file.
-            self._ledger.note(Finding("F08", "TH02", expected=NUMBER_MAX), 1, fails=True)
+            # No setting allows this: check F11 needs the number to recognize the file.
+            self._ledger.note(Finding("F08", "TH02", expected=NUMBER_MAX), line=1, fails=True)
         elif control.strip() != self._header.control_number:
-            self._note("F08", "TT01", expected=NUMBER_MAX)
-        if not self._unknown and not _is_count(count, self._count):
-            self._note("F09", "TT02", shown(count), self._count)
+            self._add_finding("F08", "TT01", expected=NUMBER_MAX)
+        if not self._unknown_names and not _states_count(count, self._line):
+            self._add_finding("F09", "TT02", shown(count), self._line)
 
-    def _check_width(self, name: str, piece: str) -> None:
-        fields, width = piece.split(self._frame.separator), len(table(self._header.version)[name])
+    def _check_width(self, name: str, segment: str) -> None:
+        fields, width = segment.split(self._frame.separator), len(table(self._header.version)[name])
         if any(fields[width + 1 :]):
-            self._ledger.note(Finding("R16", name, len(fields) - 1, width), self._count, of="header")
+            self._ledger.note(Finding("R16", name, len(fields) - 1, width), self._line, of="header")
 
     def _check_end(self) -> None:
+        """Report a missing trailer, and any text after the last terminator (the tail)."""
         tail, sep = self._frame.tail, re.escape(self._frame.separator)
         name = tail.partition(self._frame.separator)[0]
-        if self._last == "TT":
+        if self._previous_name == "TT":
             if tail:
-                self._note("F13", "")
-        elif name == "TT" and self._last == "TP":
-            self._count += 1
-            self._note("F04", "TT")
-        elif self._last == "TH" and re.search(rf"[^\w\s{sep}]\s*PHA{sep}", tail):
-            self._ledger.note(Finding("F03", "TH09"), 1)
+                self._add_finding("F13", "")
+        elif name == "TT" and self._previous_name == "TP":
+            self._line += 1
+            self._add_finding("F04", "TT")
+        elif self._previous_name == "TH" and re.search(rf"[^\w\s{sep}]\s*PHA{sep}", tail):
+            # The segments after the header end with a different character than TH09 defines.
+            self._ledger.note(Finding("F03", "TH09"), line=1)
         elif tail:
-            self._count += 1
-            self._note("F05", name if name in FOLLOWERS else "")
-        elif not (self._unknown and self._ledger.failed):
-            self._note("F05", "TT", fails=True)
+            self._line += 1
+            self._add_finding("F05", name if name in FOLLOWERS else "")
+        elif not self._has_failed_on_unknown_segment():
+            self._add_finding("F05", "TT", fails=True)
 
-    def _note(self, check: str, field: str, found: str = "", expected: str | int = "", *, fails: bool = False) -> None:
-        self._ledger.note(Finding(check, field, found, expected), self._count, fails=fails)
+    def _add_finding(
+        self, check: str, field: str, found: str = "", expected: str | int = "", *, fails: bool = False
+    ) -> None:
+        self._ledger.note(Finding(check, field, found, expected), self._line, fails=fails)
 
 
-def _unknown(name: str) -> str:
-    """Return the id of an unknown segment for a report. Describe it if it may be personal data."""
+def _describe_unknown_segment(name: str) -> str:
+    """Return the ID of an unknown segment for a report. Describe it if it may be personal data."""
     if not name:
         return "an empty segment (two terminators in a row)"
-    if name.upper() in FOLLOWERS or name in _WITHDRAWN:
+    if name.upper() in FOLLOWERS or name in _OBSOLETE:
         return name
     return shown(name) if len(name) <= 3 else described(name)
 
 
-def _field(piece: str, position: int, separator: str) -> str:
-    fields = piece.split(separator)
+def _get_field(segment: str, position: int, separator: str) -> str:
+    fields = segment.split(separator)
     return fields[position] if position < len(fields) else ""
 
 
-def _is_count(text: str, true_count: int) -> bool:
+def _states_count(text: str, true_count: int) -> bool:
     text = text.strip()
     return len(text) <= 12 and is_digits(text) and int(text) == true_count

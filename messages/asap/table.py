@@ -1,4 +1,8 @@
-"""Load every field of every version from ``fields.csv``, and build patterns for good segments."""
+"""Load the field definitions of every ASAP version from ``fields.csv``, and build regular expressions for valid segments.
+
+A segment is one entry of a file, such as PAT for a patient. PAT07 is its seventh field. IDs such as R08 refer to
+``checks.csv``.
+"""
 
 from __future__ import annotations
 
@@ -15,27 +19,32 @@ VERSIONS = ("4.2", "4.2A", "4.2B", "5.0")
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """One field of one version: its type (AN, N, D, DT, TM), greatest length, closed list of codes if any."""
+    """The definition of one field in one ASAP version."""
 
     name: str
+    """The field's ID, such as ``PAT07``."""
     position: int
     title: str
+    """Its name in the ASAP standard."""
     plain_name: str
+    """Its name in messages for pharmacy staff."""
     type: str
+    """AN (text), N (whole number), D (decimal), DT (date) or TM (time)."""
     max_length: int
     required: bool
     codes: frozenset[str]
+    """The allowed values. Empty if the field has no code list."""
 
 
 @cache
 def table(version: str) -> Mapping[str, tuple[Field, ...]]:
     """Return the fields of each segment of a version, in order. An unknown version has no segments."""
-    return MappingProxyType(_load().get(version, {}))
+    return MappingProxyType(_load_fields().get(version, {}))
 
 
 @cache
 def named(field_name: str) -> Field | None:
-    """Return a field by its name, as 4.2B has it, else any version."""
+    """Return a field by its ID, such as ``PAT07``. The definition in 4.2B is preferred."""
     for version in ("4.2B", "5.0", "4.2A", "4.2"):
         for field in table(version).get(field_name[:-2], ()):
             if field.name == field_name:
@@ -44,7 +53,7 @@ def named(field_name: str) -> Field | None:
 
 
 @cache
-def _load() -> Mapping[str, Mapping[str, tuple[Field, ...]]]:
+def _load_fields() -> Mapping[str, Mapping[str, tuple[Field, ...]]]:
     tables: dict[str, dict[str, tuple[Field, ...]]] = {}
     text = resources.files("messages.asap").joinpath("fields.csv").read_text("utf-8")
     for row in csv.DictReader(text.splitlines()):
@@ -63,11 +72,11 @@ def _load() -> Mapping[str, Mapping[str, tuple[Field, ...]]]:
     return MappingProxyType(tables)
 
 
-# One pattern describes a good segment. No field of a segment that matches has a fault by itself. Other segments may still be
-# good: ``fields.FieldChecks`` checks them field by field, which takes ten times as long.
+# If a segment matches its pattern, each of its fields is valid by itself. A segment that does not match may still be
+# valid: ``fields.FieldChecks`` checks them field by field, which takes ten times as long.
 
 # These fields have a check of their own that fits into a pattern. The rest of their check is in records.py.
-_OWN: Mapping[str, str] = MappingProxyType(
+_SPECIAL_PATTERNS: Mapping[str, str] = MappingProxyType(
     {
         "DSP04": "[0-9]{1,2}+",  # R08
         "DSP06": "[0-9]{1,2}+",  # R08
@@ -82,23 +91,24 @@ _OWN: Mapping[str, str] = MappingProxyType(
 
 @lru_cache(maxsize=64)
 def clean(version: str, segment: str, separator: str) -> re.Pattern[str]:
-    """Return the pattern of a segment in which no single field has a fault."""
+    """Return a pattern that matches a segment only if each of its fields is valid by itself."""
     sep = re.escape(separator)
-    fields = (_pattern(field, sep) for field in table(version)[segment])
+    fields = (_build_field_pattern(field, sep) for field in table(version)[segment])
     return re.compile(sep.join([segment, *fields]) + f"{sep}?+")
 
 
 @lru_cache(maxsize=64)
 def clean_values(version: str, names: tuple[str, ...], separator: str) -> re.Pattern[str]:
-    """Return the pattern of good values for these fields, joined by the separator."""
+    """Return a pattern that matches valid values of these fields, joined by the separator."""
     sep = re.escape(separator)
     fields = {field.name: field for fields in table(version).values() for field in fields}
-    return re.compile(sep.join(_pattern(fields[name], sep) for name in names))
+    return re.compile(sep.join(_build_field_pattern(fields[name], sep) for name in names))
 
 
-def _pattern(field: Field, sep: str) -> str:
-    if field.name in _OWN:
-        return _OWN[field.name]
+def _build_field_pattern(field: Field, sep: str) -> str:
+    """Return the pattern of a valid value. Its quantifiers are possessive (``?+``), so it never backtracks."""
+    if field.name in _SPECIAL_PATTERNS:
+        return _SPECIAL_PATTERNS[field.name]
     if field.codes:
         codes = "|".join(sorted(field.codes))
         return f"(?:{codes})" if field.required else f"(?:{codes})?+"

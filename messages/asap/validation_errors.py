@@ -1,4 +1,9 @@
-"""Describe what is wrong in a file, where, and what to do, without any value of a patient (rule 47)."""
+"""Describe the validation errors in a submission: what is wrong, where, and what to do. No patient data appears (rule 47).
+
+A check produces a ``Finding``. The ``Ledger`` applies the configured severity, fills in the message templates of
+``checks.csv``, and keeps the result as a ``Fault``. The severity ``file`` rejects the whole file, ``error`` one record,
+and ``warning`` nothing.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +15,7 @@ from messages.asap.severities import CHECKS, CheckRules, Setting, Severity
 from messages.asap.table import named
 
 Subject = Literal["record", "void", "header"]
-"""The part that has the fault: a record, a void, or a segment without records (TH, IS, TP, TT)."""
+"""What an error is in: a record, a void (which withdraws a record), or a header or trailer (TH, IS, TP, TT)."""
 
 _ENDINGS: Final = {
     "file": "Then send the new file. Nothing from this one is stored.",
@@ -23,9 +28,10 @@ _ENDINGS: Final = {
 
 
 class Finding(NamedTuple):
-    """A check that a field fails. ``found`` and ``expected`` fill the texts of ``checks.csv``.
+    """A failed check, such as ``R17.prescriber``, in a field, such as ``PRE02``.
 
-    ``ingredient`` is the place of a compound's ingredient, from 0.
+    ``found`` and ``expected`` fill in the message templates. ``ingredient`` is the zero-based index of a compound's
+    ingredient.
     """
 
     check: str
@@ -37,24 +43,25 @@ class Finding(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One line of a report. ``line`` is the number of the segment in the file. 0 means the whole file.
-
-    ``message`` says to the pharmacy what is wrong and what to do. ``ending`` says if the record or file is stored. E-mails
-    leave it out, because their headings say it. ``for_vendor`` is for the maker of the software.
-    """
+    """A validation error or warning, as the file status report lists it."""
 
     check: str
     severity: Severity
     segment: str | None
     line: int
+    """The number of the segment in the file, or 0 for the whole file."""
     field: str | None
     pharmacy: str | None
     prescription: str | None
     fill_date: str | None
     message: str
+    """Tells the pharmacy what is wrong and what to do."""
     ending: str
+    """Says whether the record or file was stored. Emails omit it, because their headings say the same."""
     for_vendor: str
+    """The technical explanation, for the vendor of the pharmacy's software."""
     ingredient: int | None = None
+    """The zero-based index of a compound's ingredient."""
 
     def as_json(self) -> dict[str, str | int | None]:
         """Return the fault in the stable shape of reports."""
@@ -73,9 +80,9 @@ class Fault:
 
 
 class Ledger:
-    """List and count the faults of one submission. If the list is full, errors replace warnings.
+    """Collect and count the validation errors of one submission. Once the list is full, errors displace warnings.
 
-    ``listed`` and ``total`` continue an earlier list.
+    Pass ``listed`` and ``total`` to continue an earlier list. ``failed`` says whether the whole file is rejected.
     """
 
     __slots__ = ("_listed", "_rules", "_warnings", "failed", "total")
@@ -107,10 +114,10 @@ class Ledger:
         of: Subject = "record",
         fails: bool = False,
     ) -> Fault | None:
-        """Count a finding and return it as a fault. Return None if its check is switched off.
+        """Add a finding and return it as a ``Fault``, or return None if its check is turned off.
 
-        An error in a header keeps no record out, so it becomes a warning. ``fails`` fails the file whatever the setting, because
-        the rest cannot be read.
+        An error in a header rejects no record, so it is downgraded to a warning. ``fails`` rejects the whole file
+        regardless of the configured severity, for cases in which the rest cannot be read.
         """
         setting = "file" if fails else self._rules.severity(finding.check)
         if setting == "off":
@@ -119,7 +126,7 @@ class Ledger:
             setting = "warning"
         self.total += 1
         self.failed = self.failed or setting == "file"
-        message, ending, for_vendor = _texts(finding, setting, line, pharmacy, of)
+        message, ending, for_vendor = _build_messages(finding, setting, line, pharmacy, of)
         fault = Fault(
             check=finding.check.partition(".")[0],
             severity=setting,
@@ -135,60 +142,68 @@ class Ledger:
             ingredient=finding.ingredient,
         )
         if self._has_room_for(setting):
-            self._list(fault)
+            self._append(fault)
         return fault
 
     def count(self, finding: Finding) -> None:
         """Count a warning that there is no room to list."""
-        self.total += self._rules.severity(finding.check) != "off"
+        if self._rules.severity(finding.check) != "off":
+            self.total += 1
 
     def _has_room_for(self, setting: Setting) -> bool:
         is_full = len(self._listed) >= self._rules.faults_listed
         return not is_full or (setting != "warning" and self._warnings > 0)
 
-    def _list(self, fault: Fault) -> None:
+    def _append(self, fault: Fault) -> None:
         if len(self._listed) >= self._rules.faults_listed:
-            last = max(place for place, one in enumerate(self._listed) if one.severity == "warning")
-            del self._listed[last]
+            last_warning = max(index for index, entry in enumerate(self._listed) if entry.severity == "warning")
+            del self._listed[last_warning]
             self._warnings -= 1
         self._listed.append(fault)
-        self._warnings += fault.severity == "warning"
+        if fault.severity == "warning":
+            self._warnings += 1
 
 
-def _texts(finding: Finding, severity: Severity, line: int, pharmacy: str | None, of: Subject) -> tuple[str, str, str]:
+def _build_messages(
+    finding: Finding, severity: Severity, line: int, pharmacy: str | None, subject: Subject
+) -> tuple[str, str, str]:
     """Return the message, its ending, and the line for the software vendor."""
     check, field = CHECKS[finding.check], named(finding.field)
-    facts = {
+    variables = {
         "found": finding.found,
         "expected": finding.expected,
         "pharmacy": pharmacy,
         "field_name": field.plain_name if field else "an entry",
     }
+    # A check's own ending replaces the standard one, but is true only at its default severity. "none" means no ending.
     effect = check.effect if severity == check.severity else ""
-    parts = (check.problem, check.what_to_do, effect.removeprefix("none"))
-    message = " ".join(part.format_map(facts) for part in parts).rstrip()
-    ending = "" if effect else _ENDINGS[_ending(finding, severity, of)]
-    place = f"{finding.field} ({field.title})" if field else finding.field
-    place = ", ".join(filter(None, (f"Segment {line}" if line else "", place)))
-    for_vendor = check.for_vendor.format_map(facts)
-    return _capitalised(message), ending, f"{place}: {for_vendor}" if place else _capitalised(for_vendor)
+    templates = (check.problem, check.what_to_do, effect.removeprefix("none"))
+    message = " ".join(template.format_map(variables) for template in templates).rstrip()
+    ending = "" if effect else _ENDINGS[_choose_ending(finding, severity, subject)]
+    location = f"{finding.field} ({field.title})" if field else finding.field
+    location = ", ".join(filter(None, (f"Segment {line}" if line else "", location)))
+    for_vendor = check.for_vendor.format_map(variables)
+    for_vendor = f"{location}: {for_vendor}" if location else _capitalize(for_vendor)
+    return _capitalize(message), ending, for_vendor
 
 
-def _ending(finding: Finding, severity: Severity, of: Subject) -> str:
+def _choose_ending(finding: Finding, severity: Severity, subject: Subject) -> str:
     if severity != "error":
         return severity
     if finding.check.endswith(".zero"):
         return "zero"
-    return "void" if of == "void" else "pharmacy" if finding.field.startswith("PHA") else "record"
+    if subject == "void":
+        return "void"
+    return "pharmacy" if finding.field.startswith("PHA") else "record"
 
 
-def _capitalised(sentence: str) -> str:
+def _capitalize(sentence: str) -> str:
     return sentence[:1].upper() + sentence[1:]
 
 
 def shape(value: str) -> str:
     """Return the length of a value, and its characters with each digit as 9 and each letter as A."""
-    return f"'{_signs(value)}' ({len(value)} long)" if value else "nothing"
+    return f"'{_mask(value)}' ({len(value)} long)" if value else "nothing"
 
 
 def described(value: str) -> str:
@@ -196,7 +211,7 @@ def described(value: str) -> str:
     for is_all, kind in ((value.isdigit(), "digit"), (value.isalpha(), "letter")):
         if is_all:
             return f"{len(value)} {kind}{'s' if len(value) > 1 else ''}"
-    return f"'{_signs(value)}' (9 is any digit, A any letter)" if value else "nothing"
+    return f"'{_mask(value)}' (9 is any digit, A any letter)" if value else "nothing"
 
 
 def shown_code(value: str) -> str:
@@ -227,11 +242,11 @@ def pharmacy_label(dea: str, ncpdp: str, npi: str) -> str | None:
     return next((f"{name} {printable(number)}" for name, number in numbers if number), None)
 
 
-def _signs(value: str) -> str:
-    return "".join(map(_sign, value[:20])) + ("..." if len(value) > 20 else "")
+def _mask(value: str) -> str:
+    return "".join(map(_mask_character, value[:20])) + ("..." if len(value) > 20 else "")
 
 
-def _sign(character: str) -> str:
+def _mask_character(character: str) -> str:
     if character.isdigit():
         return "9"
     if character.isalpha():

@@ -1,4 +1,8 @@
-"""Define the values of a file: header, pharmacies, records and zero reports. Most of them stay text."""
+"""Define what is read from an ASAP file: its header, pharmacies, records and zero reports. Most values remain strings.
+
+A file consists of segments, such as TH (header), PHA (pharmacy) and DSP (dispensation). TH05 is the fifth field of TH. A
+``Fault`` is a validation error or warning, and ``line`` is the number of a segment in the file.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +30,17 @@ _CLOCK_TOLERANCE = timedelta(minutes=10)
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The transaction header. ``control_number`` (TH02) identifies the transaction, or with ``voids`` the one to void."""
+    """The transaction header (TH)."""
 
     version: str
     control_number: str
+    """The sender's ID for this file (TH02), or with ``voids`` the ID of the file to void."""
     created_on: str
+    """CCYYMMDD, as it was sent."""
     created_time: str
+    """HHMMSS or HHMM, as it was sent. A final Z means UTC."""
     voids: bool
+    """Whether this file withdraws an entire earlier file."""
     is_test: bool
 
     def made_at(self, zone: tzinfo, received_at: datetime | None = None) -> datetime | None:
@@ -68,28 +76,27 @@ class Header:
         if not (iso_date(self.created_on) and is_digits(time)):
             return None
         try:
-            written = datetime.strptime(self.created_on + time, "%Y%m%d%H%M%S")  # noqa: DTZ007 - its zone follows
+            naive_time = datetime.strptime(self.created_on + time, "%Y%m%d%H%M%S")  # noqa: DTZ007 - its zone follows
         except ValueError:
             return None
-        return written.replace(tzinfo=UTC if self.created_time.endswith("Z") else zone)
+        return naive_time.replace(tzinfo=UTC if self.created_time.endswith("Z") else zone)
 
 
 @dataclass(frozen=True, slots=True)
 class Pharmacy:
-    """One PHA block. ``fields[3]`` is PHA03.
-
-    ``dispenser`` identifies the pharmacy in the store: its DEA number, else its NPI, else its NCPDP id (rule 48). If the pharmacy
-    is not valid, none of its records can be stored.
-    """
+    """One pharmacy's PHA segment. If the pharmacy is not valid, none of its records can be stored."""
 
     index: int
+    """Its position among the file's pharmacies, from 0."""
     line: int
     dea: str
     ncpdp: str
     npi: str
     dispenser: str
+    """Its key in the database: the DEA number, or else the NPI, or else the NCPDP number (rule 48)."""
     name: str
     fields: Sequence[str]
+    """The segment's fields. ``fields[3]`` is PHA03."""
     faults: tuple[Fault, ...]
     is_valid: bool
 
@@ -104,6 +111,7 @@ class ZeroReport:
     """A report that a pharmacy dispensed nothing from ``begins_on`` to ``ends_on``, both included (rule 42)."""
 
     pharmacy: int
+    """The ``index`` of the pharmacy."""
     begins_on: str
     ends_on: str
     line: int
@@ -113,12 +121,12 @@ class ZeroReport:
 class Record(NamedTuple):
     """One dispensation: a DSP segment and the segments that belong to it.
 
-    ``pat[7]`` is PAT07. Missing fields are empty texts. In an invalid record, some values may be '' or 0. ``ingredients`` are the
-    NDCs of a compound, with ``-`` for an ingredient without one. ``line`` is the number of the DSP segment in the file.
-    It is a named tuple, because a file can have fifty thousand records.
+    Dates are in ISO 8601. Missing fields are empty strings, and an invalid record may have '' or 0 for unreadable values.
+    This is a named tuple for speed, because a file can have fifty thousand records.
     """
 
     pharmacy: int
+    """The ``index`` of the pharmacy."""
     dispenser: str
     status: Status
     prescription_number: str
@@ -128,38 +136,44 @@ class Record(NamedTuple):
     partial_fill: int
     days_supply: int
     product_id: str
+    """The National Drug Code (NDC), or another ID of the drug."""
     ingredients: str
+    """The NDCs of a compound, separated by spaces, with ``-`` for an ingredient that has none."""
     written_on: str
     sold_on: str
     born_on: str
     pat: Sequence[str]
+    """The patient's fields, where ``pat[7]`` is PAT07. ``pre`` is the prescriber, and ``air`` additional information."""
     dsp: Sequence[str]
     pre: Sequence[str]
     cdi: tuple[Sequence[str], ...]
+    """The fields of each ingredient of a compound."""
     air: Sequence[str]
     text: str
+    """The segments as they were sent."""
     line: int
     is_valid: bool
     faults: tuple[Fault, ...]
 
 
 class Memo(dict[str, V]):
-    """Remember the results of a pure function for the texts of one file. A full memory is emptied.
+    """A dictionary that caches the results of a pure function while one file is read. It is cleared when it is full.
 
-    The function must not refer to the memo's owner: such a cycle keeps the file in memory until the rare search for cycles.
+    The function must not refer to the cache's owner. That reference cycle would keep the file in memory until the next
+    run of the garbage collector, which is rare.
     """
 
-    __slots__ = ("_ask",)
+    __slots__ = ("_compute",)
 
     def __init__(self, ask: Callable[[str], V]) -> None:
         super().__init__()
-        self._ask = ask
+        self._compute = ask
 
     def __missing__(self, text: str) -> V:
         if len(self) >= MEMO_MAX:
             self.clear()
-        answer = self[text] = self._ask(text)
-        return answer
+        result = self[text] = self._compute(text)
+        return result
 
 
 def iso_date(text: str) -> str:
@@ -180,14 +194,14 @@ def is_time(text: str) -> bool:
 
 def canonical_quantity(text: str) -> str:
     """Return a positive decimal of at most 11 characters without extra zeros ('030.50' is '30.5'), else an empty text."""
-    whole, _, part = text.partition(".")
-    if len(text) > 11 or not is_digits(whole + part):
+    integer_digits, _, fraction_digits = text.partition(".")
+    if len(text) > 11 or not is_digits(integer_digits + fraction_digits):
         return ""
-    amount = Decimal(f"{whole or '0'}.{part or '0'}")
+    amount = Decimal(f"{integer_digits or '0'}.{fraction_digits or '0'}")
     if amount <= 0:
         return ""
-    plain = f"{amount:f}"
-    return plain.rstrip("0").rstrip(".")
+    decimal_text = f"{amount:f}"
+    return decimal_text.rstrip("0").rstrip(".")
 
 
 class ContentDigest:
@@ -201,18 +215,20 @@ class ContentDigest:
         self._padding = re.compile(rf" (?:\n|{escaped}|(?<={escaped} ))")  # a blank at either end of a field
         self._hash = blake2b(digest_size=16)
         self.may_be_padded = False
-        """Whether a field so far may have a blank at one end. The second pass looks for padding only then."""
+        """Whether any field so far may have surrounding spaces. The second pass looks for padding only then."""
 
     def add_segments(self, pieces: Sequence[str]) -> None:
-        """Add the next segments. Nearly none is padded: only where one is, fields are looked at one by one."""
+        """Add the next segments. Padding is rare, so fields are stripped only if a search finds some."""
         separator = self._separator
-        text = "\n".join([piece.rstrip(separator) for piece in pieces]) + "\n"
+        text = "\n".join([segment.rstrip(separator) for segment in pieces]) + "\n"
         if "\u00a0" in text:
             self.may_be_padded = True
         if self._padding.search(text):
             self.may_be_padded = True
-            plain = (separator.join(map(str.strip, piece.split(separator))).rstrip(separator) for piece in pieces)
-            text = "\n".join(plain) + "\n"
+            stripped = (
+                separator.join(map(str.strip, segment.split(separator))).rstrip(separator) for segment in pieces
+            )
+            text = "\n".join(stripped) + "\n"
         self._hash.update(text.replace(separator, "*").encode())
 
     def add_record(self, text: str) -> None:
