@@ -1,4 +1,5 @@
-"""Read files as people, Windows and spreadsheets save them.
+"""Read files in the forms in which people, Windows and spreadsheets save them.
 
-``archives`` gives bytes, ``text`` and ``workbooks`` lines, and ``tables`` cells. ``table_files`` joins these steps.
+``archives`` unpacks a file into bytes, ``text`` and ``workbooks`` turn bytes into lines, and ``tables`` turns lines into
+cells. ``table_files`` combines these steps.
 """

@@ -1,4 +1,4 @@
-"""Open a plain file, a ZIP archive or a gzip file as streams of bytes. The content decides, not the name."""
+"""Open a plain file, a ZIP archive or a gzip file as byte streams. The format is detected from the content, not the name."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from messages.files.gunzip import GZIP_START, GunzipStream
 from messages.files.uploads import is_system_file
 
 _ZIP: Final = b"PK"
-_ZIP_KINDS: Final = (b"\x03\x04", b"\x05\x06")  # the first file, or the end of an empty archive
+_ZIP_RECORD_TYPES: Final = (b"\x03\x04", b"\x05\x06")  # the first file, or the end of an empty archive
 _SAVE_AS_CSV: Final = 'Open it, save the sheet as "CSV UTF-8", and use that file.'
 _UNPACK: Final = "Unpack it first. Only ZIP and gzip are read."
 _EXPORT: Final = "Ask for the data as CSV."
-_OTHER_FORMS: Final = {
+_UNSUPPORTED_FORMATS: Final = {
     rb"\xd0\xcf\x11\xe0": f"an Excel workbook with a password, or of the old kind (.xls). {_SAVE_AS_CSV}",
     rb"7z\xbc\xaf\x27\x1c": f"a 7-Zip archive (.7z). {_UNPACK}",
     rb"Rar!\x1a\x07": f"a RAR archive (.rar). {_UNPACK}",
@@ -36,22 +36,22 @@ _OTHER_FORMS: Final = {
     rb"SQLite format 3\0": f"a SQLite database. {_EXPORT}",
     rb"\0\x01\0\0Standard (Jet|ACE) DB": f"an Access database. {_EXPORT}",
 }
-"""What we do not read, by its first bytes."""
+"""For each unsupported format, a pattern of its first bytes and the advice for the user."""
 _START_BYTES: Final = 512
-_OTHER_WORKBOOKS: Final = {
+_UNSUPPORTED_WORKBOOKS: Final = {
     "xl/workbook.bin": "a binary Excel workbook (.xlsb)",
     "content.xml": "an OpenDocument file (.ods)",
     "index/document.iwa": "a file of Apple Numbers",
 }
-_MAIN_PART: Final = re.compile(r"workbook\d*\.xml$")
-_DAMAGE: Final = (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError)
-_ENCRYPTED: Final = 0x1
+_WORKBOOK_XML: Final = re.compile(r"workbook\d*\.xml$")
+_DAMAGE_ERRORS: Final = (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError)
+_ENCRYPTED_FLAG: Final = 0x1
 _BLOCK_BYTES: Final = 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
 class ArchiveLimits:
-    """How large a file may be, packed or unpacked, and how many files an archive may hold."""
+    """The maximum size of a file, compressed or not, and the maximum number of files in an archive."""
 
     bytes_max: int
     members_max: int = 100
@@ -68,29 +68,29 @@ class Member:
 
 @contextmanager
 def members_of(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Member]]:
-    """Provide the files in a seekable stream. Nothing is unpacked to the disk.
+    """Open the files in a seekable stream, which may be an archive or a single file. Nothing is extracted to disk.
 
     Raises:
-        Malformed: it is past a limit, of another form, encrypted or damaged. Damage may show only when the block reads.
+        Malformed: the file exceeds a limit, or is unsupported, encrypted or damaged. This can also be raised while reading.
     """
     size = file.seek(0, io.SEEK_END)
     _check_size(size, limits)
-    start = _checked_start(file)
+    signature = _read_signature(file)
     try:
         with ExitStack() as stack:
-            if _is_zip(start):
+            if _is_zip(signature):
                 archive = stack.enter_context(zipfile.ZipFile(file))
                 yield [
-                    Member(entry.filename, entry.file_size, stack.enter_context(_opened(archive, entry)))
-                    for entry in _entries(archive, limits)
+                    Member(entry.filename, entry.file_size, stack.enter_context(_open_entry(archive, entry)))
+                    for entry in _list_entries(archive, limits)
                 ]
-            elif start.startswith(GZIP_START):
+            elif signature.startswith(GZIP_START):
                 unpacked = stack.enter_context(io.BufferedReader(GunzipStream(file)))
-                _checked_start(unpacked)
-                yield [Member("", _measured(unpacked, limits), unpacked)]
+                _read_signature(unpacked)
+                yield [Member("", _measure_size(unpacked, limits), unpacked)]
             else:
                 yield [Member("", size, file)]
-    except _DAMAGE:
+    except _DAMAGE_ERRORS:
         raise Malformed("The archive is damaged or incomplete. Download or copy it again.") from None
 
 
@@ -107,14 +107,14 @@ def is_workbook(file: IO[bytes]) -> bool:
             return False
         with zipfile.ZipFile(file) as archive:
             return _is_xlsx(archive)
-    except _DAMAGE:
-        return False  # ``members_of`` names the damage.
+    except _DAMAGE_ERRORS:
+        return False  # The damage is reported when the file is opened as an archive.
     finally:
         file.seek(0)
 
 
 def only_file_of(raw: bytes, limits: ArchiveLimits) -> bytes:
-    """Return the one file of a ZIP or gzip archive. Other bytes are returned as they are.
+    """Return the content of the only file in a ZIP or gzip archive. Any other input is returned unchanged.
 
     Raises:
         Malformed: as ``members_of``, or the archive has several files.
@@ -128,37 +128,37 @@ def only_file_of(raw: bytes, limits: ArchiveLimits) -> bytes:
 
 
 def part_name(name: str) -> str:
-    """Return the one spelling of a name in a workbook. Case does not count, and some programs write backslashes."""
+    """Normalize the path of a file inside a workbook. Case is ignored, and some programs write backslashes."""
     return posixpath.normpath(name.replace("\\", "/")).lstrip("/").lower()
 
 
-def _checked_start(stream: IO[bytes]) -> bytes:
-    """Return the first four bytes, unless they begin a form that is not read."""
+def _read_signature(stream: IO[bytes]) -> bytes:
+    """Return the first four bytes, or raise ``Malformed`` if the format is unsupported."""
     stream.seek(0)
     start = stream.read(_START_BYTES)
     stream.seek(0)
-    for pattern, form in _OTHER_FORMS.items():
-        # A ZIP archive may store any of them as it is.
+    for pattern, description in _UNSUPPORTED_FORMATS.items():
+        # An archive can match too, if it holds such a file uncompressed.
         if re.match(pattern, start) and not is_archive(start):
-            raise Malformed(f"This is {form}")
+            raise Malformed(f"This is {description}")
     return start[:4]
 
 
 def _is_xlsx(archive: zipfile.ZipFile) -> bool:
     names = set(map(part_name, archive.namelist()))
-    return "xl/workbook.xml" in names or ("_rels/.rels" in names and any(map(_MAIN_PART.search, names)))
+    return "xl/workbook.xml" in names or ("_rels/.rels" in names and any(map(_WORKBOOK_XML.search, names)))
 
 
 def _is_zip(start: bytes) -> bool:
-    return start.startswith(_ZIP) and start.endswith(_ZIP_KINDS)
+    return start.startswith(_ZIP) and start.endswith(_ZIP_RECORD_TYPES)
 
 
-def _entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfile.ZipInfo]:
+def _list_entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfile.ZipInfo]:
     if _is_xlsx(archive):
-        raise _workbook("an Excel workbook (.xlsx)")
+        raise _build_workbook_error("an Excel workbook (.xlsx)")
     for name in archive.namelist():
-        if form := _OTHER_WORKBOOKS.get(part_name(name)):
-            raise _workbook(form)
+        if description := _UNSUPPORTED_WORKBOOKS.get(part_name(name)):
+            raise _build_workbook_error(description)
     entries = [entry for entry in archive.infolist() if not entry.is_dir() and not _is_hidden(entry.filename)]
     if not entries:
         raise Malformed("The archive is empty.")
@@ -173,15 +173,15 @@ def _is_hidden(name: str) -> bool:
     return is_system_file(PurePosixPath(name.replace("\\", "/")).name) or name.startswith("__MACOSX/")
 
 
-def _opened(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> IO[bytes]:
-    if entry.flag_bits & _ENCRYPTED:
+def _open_entry(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> IO[bytes]:
+    if entry.flag_bits & _ENCRYPTED_FLAG:
         raise Malformed("The archive has a password. Unpack it first.")
-    if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):  # only these are unpacked block by block
+    if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):  # only these can be streamed
         raise Malformed("The archive uses an unusual compression. Unpack it first.")
     return archive.open(entry)
 
 
-def _measured(stream: IO[bytes], limits: ArchiveLimits) -> int:
+def _measure_size(stream: IO[bytes], limits: ArchiveLimits) -> int:
     """Return the size of a stream that does not state it."""
     size = 0
     while block := stream.read(_BLOCK_BYTES):
@@ -196,5 +196,5 @@ def _check_size(size: int, limits: ArchiveLimits) -> None:
         raise Malformed(f"It has more than {limits.bytes_max:,} bytes, packed or unpacked.")
 
 
-def _workbook(form: str) -> Malformed:
-    return Malformed(f"This is {form}. {_SAVE_AS_CSV}")
+def _build_workbook_error(description: str) -> Malformed:
+    return Malformed(f"This is {description}. {_SAVE_AS_CSV}")

@@ -1,4 +1,4 @@
-"""Read JSON and TOML as editors save them. An error names line and column, but never the text there."""
+"""Read JSON and TOML in any encoding that editors use. Errors give the line and column, but never quote the text."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _JSON_CAUSES: Final = {
     "Invalid \\": "a backslash must be doubled",
     "Extra data": "more follows after its end",
 }
-_TOML_PLACE: Final = re.compile(r"\((at line \d+, column \d+|at end of document)\)$")
+_TOML_LOCATION: Final = re.compile(r"\((at line \d+, column \d+|at end of document)\)$")
 
 
 def plain_json(raw: bytes) -> bytes:
@@ -35,11 +35,11 @@ def plain_json(raw: bytes) -> bytes:
 
 
 def not_json(raw: bytes) -> Malformed:
-    """Return the error for a body that a parser has refused, with the cause and its place."""
-    return Malformed(f"The body is not JSON: {_json_fault(raw)}.", field="body", code="not_json")
+    """Return the error for a body that a parser has rejected, with the cause and its location."""
+    return Malformed(f"The body is not JSON: {_describe_json_error(raw)}.", field="body", code="not_json")
 
 
-def _json_fault(raw: bytes) -> str:
+def _describe_json_error(raw: bytes) -> str:
     if is_archive(raw):
         return "it is a ZIP or gzip file. Unpack it, or send gzip with the content encoding gzip"
     try:
@@ -50,13 +50,15 @@ def _json_fault(raw: bytes) -> str:
     except RecursionError:
         return "it is nested too deep"
     except json.JSONDecodeError as error:
-        cause, at = _json_cause(error)
-        line, column = error.doc.count("\n", 0, at) + 1, at - error.doc.rfind("\n", 0, at)
+        cause, offset = _find_json_error_cause(error)
+        line = error.doc.count("\n", 0, offset) + 1
+        column = offset - error.doc.rfind("\n", 0, offset)
         return f"{cause} at line {line}, column {column}" if error.doc.strip() else "it is empty"
     return "it is nested too deep, or has a number or a \\u escape that is not possible"
 
 
-def _json_cause(error: json.JSONDecodeError) -> tuple[str, int]:
+def _find_json_error_cause(error: json.JSONDecodeError) -> tuple[str, int]:
+    """Return the cause in plain language, and its offset in the document."""
     before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
     if not rest.strip():
         return "it ends too early", error.pos
@@ -75,5 +77,5 @@ def toml_of(raw: bytes) -> dict[str, Any]:
     try:
         return tomllib.loads(text_of(raw))
     except (ValueError, RecursionError) as error:
-        place = _TOML_PLACE.search(str(error))  # The rest of the text may contain a value.
-        raise Malformed(f"It is not TOML: {place[1] if place else 'a value is too large'}.") from None
+        location = _TOML_LOCATION.search(str(error))  # The rest of the text may contain a value.
+        raise Malformed(f"It is not TOML: {location[1] if location else 'a value is too large'}.") from None

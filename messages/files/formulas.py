@@ -1,4 +1,4 @@
-"""Keep a spreadsheet from reading text as a formula, in a way that an import can undo."""
+"""Escape text so that a spreadsheet does not run it as a formula (CSV injection), in a way that an import can undo."""
 
 from __future__ import annotations
 
@@ -15,5 +15,5 @@ def escaped(text: str) -> str:
 
 
 def unescaped(cell: str) -> str:
-    """Return the text of which ``escaped`` made this cell. Any other apostrophe stays, as in 't Hart."""
+    """Undo the escaping of a cell. Any other leading apostrophe is kept, as in the name 't Hart."""
     return cell[1:] if cell.startswith("'") and _RISKY.match(cell, 1) else cell

@@ -1,6 +1,7 @@
-"""Unpack gzip as ``gzip -d`` does: a series of members (RFC 1952, 2.2), which only zero bytes may follow.
+"""Decompress gzip as ``gzip -d`` does: a series of members (RFC 1952, 2.2), optionally followed by zero bytes.
 
-Python's ``gzip`` reads padding and names byte by byte, and needs many seconds for a body that is full of them.
+Python's ``gzip`` module reads padding and file names byte by byte, and takes many seconds for a body that is full of
+them.
 """
 
 from __future__ import annotations
@@ -15,18 +16,19 @@ from typing import IO, Any, Final
 from messages.errors import Malformed
 
 GZIP_START: Final = b"\x1f\x8b"
+_GZIP_WBITS: Final = 31  # Tells zlib to expect a gzip header and trailer.
 _PACKED_STEP_BYTES: Final = 64 * 1024  # zlib copies the rest of a step after each member
 _STEP_BYTES: Final = 1024 * 1024  # in one call, zlib would need twice the memory of the result
 
 
 def gunzip(packed: bytes, bytes_max: int) -> bytes:
-    """Return the content. Of a longer one than ``bytes_max``, return only a beginning that is longer, too.
+    """Return the decompressed content. If it exceeds ``bytes_max``, return only a prefix that also exceeds it.
 
     Raises:
         Malformed: it is not gzip.
     """
     content = io.BytesIO()
-    for block in _blocks(io.BytesIO(packed), min(bytes_max + 1, _STEP_BYTES)):
+    for block in _decompress(io.BytesIO(packed), min(bytes_max + 1, _STEP_BYTES)):
         content.write(block)
         if content.tell() > bytes_max:
             break
@@ -42,9 +44,12 @@ class GunzipStream(io.RawIOBase):
 
     def _rewind(self) -> None:
         self._file.seek(0)
-        self._blocks, self._block, self._position = _blocks(self._file, _STEP_BYTES), memoryview(b""), 0
+        self._blocks = _decompress(self._file, _STEP_BYTES)
+        self._block = memoryview(b"")  # The unread rest of the current block.
+        self._position = 0
 
     def _take(self, size: int) -> memoryview:
+        """Consume and return up to ``size`` bytes. The result is empty at the end of the content."""
         block = self._block or memoryview(next(self._blocks, b""))
         taken, self._block = block[:size], block[size:]
         self._position += len(taken)
@@ -74,14 +79,16 @@ class GunzipStream(io.RawIOBase):
         return self._position
 
 
-def _blocks(file: IO[bytes], step_bytes: int) -> Iterator[bytes]:
-    steps, packed, member = iter(lambda: file.read(_PACKED_STEP_BYTES), b""), b"", zlib.decompressobj(wbits=31)
-    with suppress(zlib.error):  # then the member has no end
+def _decompress(file: IO[bytes], step_bytes: int) -> Iterator[bytes]:
+    """Yield the content of all members, in blocks of at most ``step_bytes``."""
+    steps, packed, member = iter(lambda: file.read(_PACKED_STEP_BYTES), b""), b"", zlib.decompressobj(wbits=_GZIP_WBITS)
+    with suppress(zlib.error):  # The member then lacks its end, which is reported below.
         while packed := packed or next(steps, b""):
             if member.eof:
-                if packed[0] == 0 and not any(step.strip(b"\0") for step in chain([packed], steps)):
+                only_padding_remains = packed[0] == 0 and not any(step.strip(b"\0") for step in chain([packed], steps))
+                if only_padding_remains:
                     return
-                member = zlib.decompressobj(wbits=31)
+                member = zlib.decompressobj(wbits=_GZIP_WBITS)
             if block := member.decompress(packed, step_bytes):
                 yield block
             packed = member.unused_data if member.eof else member.unconsumed_tail

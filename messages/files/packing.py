@@ -1,4 +1,4 @@
-"""Compress a pharmacy's file for sending. Commands and SFTP share this, so a file gets the same message id either way."""
+"""Compress a pharmacy's file for sending. The CLI and the SFTP server share this, so both derive the same message ID."""
 
 from __future__ import annotations
 
@@ -16,6 +16,8 @@ def wire_form(raw: bytes, *, use_gzip: bool | None = None) -> tuple[bytes, str |
     """Return the bytes to send and their content encoding. Without ``use_gzip``, only a large file is gzipped."""
     if raw.startswith(GZIP_START):
         return raw, "gzip"
-    if use_gzip or (use_gzip is None and len(raw) >= _WORTH_GZIP_BYTES and not is_archive(raw)):
-        return gzip.compress(raw, 6, mtime=0), "gzip"  # Without the time, the same file is the same message.
+    if use_gzip is None:
+        use_gzip = len(raw) >= _WORTH_GZIP_BYTES and not is_archive(raw)
+    if use_gzip:
+        return gzip.compress(raw, 6, mtime=0), "gzip"  # Without a timestamp, the output is reproducible.
     return raw, None

@@ -1,7 +1,11 @@
-"""Tell the whole rows of a text table from shifted, broken and cut ones, by comparing each with the rows around it.
+"""Detect damaged rows in a CSV file (shifted, split in two, or truncated) by comparing each row with its neighbors.
 
-RFC 4180 (2.4) wants the header's number of cells in every row. Programs that depart from it do so in many rows, by
-trailing separators or by dropping empty cells at the end. Damage does so in few.
+RFC 4180 (2.4) requires every row to have as many cells as the header. Programs that deviate from this do so in many rows,
+by adding trailing separators or by dropping empty cells at the end. Damage affects only a few rows.
+
+For example, under a header of five columns, hundreds of rows with four cells are intact: the program drops empty last
+cells. But if all other rows have five cells, a row with three followed by another with three is one row split by a line
+break.
 """
 
 from __future__ import annotations
@@ -13,116 +17,131 @@ from typing import Final, Literal
 
 Cells = list[str]
 Ending = Literal["line_break", "none", "open_quotation"]
+"""How a row ends: with a line break, with the end of the file, or inside a quoted value."""
 RawRow = tuple[int, Cells, Ending]
-"""A row's first line, its cells as they are written, and how it ends."""
+"""A row's first line number, its raw cells, and how it ends."""
 
 _BLOCK_ROWS: Final = 250
 _BLOCK_CHARS: Final = 1_000_000
 _RUN_ROWS: Final = 3
-"""Excel drops empty cells in blocks of 16 rows, and a file's last block may be shorter."""
+"""This many equally short rows in a row are intact. Excel drops empty cells in blocks of 16 rows, or fewer at the end."""
 _CODE_DIGITS: Final = 5
+"""A value with this many digits counts as a code of fixed length, such as a ZIP code or a date."""
 _ROWS_FOR_NEVER_EMPTY: Final = 10
+"""A column that is filled in this many rows, without exception, is assumed never to be empty."""
 
 
 class Shape:
-    """The number of cells that the rows of one file have.
+    """Learn how many cells the rows of one file have, and flag the rows that deviate.
 
     Args:
         header: the header's cells.
-        width_min: the cells up to the last required column.
+        width_min: the number of cells up to the last required column.
     """
 
     def __init__(self, header: Sequence[str], width_min: int) -> None:
         self._width, self._width_min = len(header), width_min
-        self._named = max((place for place, name in enumerate(header, start=1) if name.strip()), default=0)
-        self._full = 0
-        self._drops_cells = False
+        self._named_width = max((index for index, name in enumerate(header, start=1) if name.strip()), default=0)
+        self._full_width = 0  # The number of cells in a complete row. It is inferred from the first rows.
+        self._drops_cells = False  # Whether the file's producer omits empty cells at the end of a row.
 
     def has_surplus(self, cells: Cells) -> bool:
-        """Return whether a row has text behind the last column that has a name."""
-        return len(cells) > self._named and any(map(str.strip, cells[self._named :]))
+        """Return whether a row has text after the last named column."""
+        return len(cells) > self._named_width and any(map(str.strip, cells[self._named_width :]))
 
     def judged(self, rows: Iterable[RawRow]) -> Iterator[tuple[int, Cells, bool]]:
-        """Yield line and cells of each row, and whether it is whole. Three blocks of rows are held at a time."""
+        """Yield each row's line number, its cells, and whether it is intact. Only three blocks are in memory at a time."""
         before: list[RawRow] = []
-        for block, after in pairwise(chain(_blocks(rows), [[]])):
-            verdicts = self._verdicts([*before, *block, *after])[len(before) :]
-            for (line, cells, _), is_whole in zip(block, verdicts, strict=False):
-                yield line, cells, is_whole
+        for block, after in pairwise(chain(_group_into_blocks(rows), [[]])):
+            verdicts = self._check_rows([*before, *block, *after])[len(before) :]
+            for (line, cells, _), is_intact in zip(block, verdicts, strict=False):
+                yield line, cells, is_intact
             before = block
 
-    def _verdicts(self, rows: Sequence[RawRow]) -> list[bool]:
+    def _check_rows(self, rows: Sequence[RawRow]) -> list[bool]:
+        """Return for each row whether it is intact."""
         counts = [len(cells) for _, cells, _ in rows]
-        self._full = self._full or self._full_count(rows)
-        if set(counts) == {self._full} == {self._named}:
-            whole = [True] * len(rows)
+        self._full_width = self._full_width or self._infer_full_width(rows)
+        if set(counts) == {self._full_width} == {self._named_width}:
+            intact = [True] * len(rows)
         else:
-            whole = self._by_count(rows, counts)
-            for place in self._other_halves(rows, whole):
-                whole[place] = False
-        if _is_cut(rows, self._full):
-            whole[-1] = False
-        return whole
+            intact = self._check_cell_counts(rows, counts)
+            for index in self._find_split_rows(rows, intact):
+                intact[index] = False
+        if _is_truncated(rows, self._full_width):
+            intact[-1] = False
+        return intact
 
-    def _full_count(self, rows: Sequence[RawRow]) -> int:
-        """Return the cells of a row that has all columns. A separator in a value adds one, so the lowest usual count wins."""
+    def _infer_full_width(self, rows: Sequence[RawRow]) -> int:
+        """Return the number of cells in a complete row. A stray separator adds one, so the lowest common count wins."""
         counts = Counter(
-            len(cells) for _, cells, _ in rows if len(cells) >= self._named and not self.has_surplus(cells)
+            len(cells) for _, cells, _ in rows if len(cells) >= self._named_width and not self.has_surplus(cells)
         )
-        if counts[self._width] > 1 and self._width == self._named:
+        if counts[self._width] > 1 and self._width == self._named_width:
             return self._width
-        common = (count for count, times in counts.items() if times * 10 >= counts.total())
+        # A count is common if at least a tenth of the rows have it.
+        common = (count for count, frequency in counts.items() if frequency * 10 >= counts.total())
         usual = [count for count in common if counts[count] > 1 or count <= self._width]
         return min(usual, default=self._width)
 
-    def _by_count(self, rows: Sequence[RawRow], counts: Sequence[int]) -> list[bool]:
+    def _check_cell_counts(self, rows: Sequence[RawRow], counts: Sequence[int]) -> list[bool]:
+        """Return for each row whether its number of cells is normal for this file."""
         self._drops_cells = self._drops_cells or self._has_many_short_rows(rows, counts)
-        whole = []
-        for place, (_, cells, _) in enumerate(rows):
-            if len(cells) == self._full:
-                whole.append(not self.has_surplus(cells))
+        intact = []
+        for index, (_, cells, _) in enumerate(rows):
+            if len(cells) == self._full_width:
+                intact.append(not self.has_surplus(cells))
             else:
-                is_short = self._width_min <= len(cells) < self._full and not self.has_surplus(cells)
-                whole.append(is_short and (self._drops_cells or _is_in_run(counts, place)))
-        return whole
+                is_short = self._width_min <= len(cells) < self._full_width and not self.has_surplus(cells)
+                intact.append(is_short and (self._drops_cells or _is_in_run(counts, index)))
+        return intact
 
     def _has_many_short_rows(self, rows: Sequence[RawRow], counts: Sequence[int]) -> bool:
-        """Return whether the file drops empty cells. That takes more rows to show if other rows keep theirs."""
-        halves = {
-            half
-            for place, (first, second) in enumerate(pairwise(counts))
-            if second < self._width_min or first + second - 1 == self._full
-            for half in (place, place + 1)
-        }
-        if self._full not in counts:
-            halves.clear()
-        short = sum(self._width_min <= count < self._full for place, count in enumerate(counts) if place not in halves)
-        if any(len(cells) == self._full and not cells[-1].strip() for _, cells, _ in rows):
-            return short >= max(3, len(rows) / 4)
-        return short >= min(len(rows) / 2, max(2, len(rows) / 100))
+        """Return whether so many rows are short that the file's producer evidently drops empty cells."""
+        # Two rows that look like the halves of a split row are no evidence. A split divides one cell in two, hence the - 1.
+        halves: set[int] = set()
+        if self._full_width in counts:
+            for index, (first, second) in enumerate(pairwise(counts)):
+                if second < self._width_min or first + second - 1 == self._full_width:
+                    halves.update((index, index + 1))
+        other_counts = (count for index, count in enumerate(counts) if index not in halves)
+        short_rows = sum(self._width_min <= count < self._full_width for count in other_counts)
+        keeps_some_empty_cells = any(len(cells) == self._full_width and not cells[-1].strip() for _, cells, _ in rows)
+        if keeps_some_empty_cells:  # This speaks against dropping, so more evidence is needed.
+            return short_rows >= max(3, len(rows) / 4)
+        return short_rows >= min(len(rows) / 2, max(2, len(rows) / 100))
 
-    def _other_halves(self, rows: Sequence[RawRow], whole: Sequence[bool]) -> list[int]:
-        """Return the rows that look whole, but make one row with a fragment next to them."""
+    def _find_split_rows(self, rows: Sequence[RawRow], intact: Sequence[bool]) -> list[int]:
+        """Return the indexes of rows that may look intact, but are the other half of an adjacent fragment."""
         halves = []
-        for place, (line, cells, ending) in enumerate(rows):
-            if whole[place] or len(cells) >= self._full or ending != "line_break":
+        for index, (line, cells, ending) in enumerate(rows):
+            if intact[index] or len(cells) >= self._full_width or ending != "line_break":
                 continue
-            above = rows[place - 1][1] if place and rows[place - 1][0] == line - 1 else []
-            ends_above = bool(above and above[-1].strip()) and len(above) + len(cells) - 1 <= self._full
-            if ends_above:
-                halves.append(place - 1)
-            if len(cells) == 1 and place + 1 < len(rows) and rows[place + 1][0] == line + 1:
-                below = rows[place + 1][1]
-                if not ends_above or len(below[0]) != len(above[0]):  # the line break may be in the first cell
-                    halves.append(place + 1)
+            above = _get_cells_on_line(rows, index - 1, line - 1)
+            continues_above = bool(above and above[-1].strip()) and len(above) + len(cells) - 1 <= self._full_width
+            if continues_above:
+                halves.append(index - 1)
+            # A fragment of one cell may instead be the start of the next row, with a line break in its first cell.
+            below = _get_cells_on_line(rows, index + 1, line + 1)
+            if len(cells) == 1 and below and (not continues_above or len(below[0]) != len(above[0])):
+                halves.append(index + 1)
         return halves
 
 
-def _blocks(rows: Iterable[RawRow]) -> Iterator[list[RawRow]]:
+def _get_cells_on_line(rows: Sequence[RawRow], index: int, expected_line: int) -> Cells:
+    """Return the cells of ``rows[index]``, or an empty list if there is no such row or it starts on another line."""
+    if not 0 <= index < len(rows):
+        return []
+    line, cells, _ = rows[index]
+    return cells if line == expected_line else []
+
+
+def _group_into_blocks(rows: Iterable[RawRow]) -> Iterator[list[RawRow]]:
     block, chars = [], 0
     for row in rows:
         block.append(row)
-        chars += len(row[1]) + len("".join(row[1]))
+        _, cells, _ = row
+        chars += len(cells) + len("".join(cells))
         if len(block) >= _BLOCK_ROWS or chars >= _BLOCK_CHARS:
             yield block
             block, chars = [], 0
@@ -130,24 +149,29 @@ def _blocks(rows: Iterable[RawRow]) -> Iterator[list[RawRow]]:
         yield block
 
 
-def _is_in_run(counts: Sequence[int], place: int) -> bool:
-    run = [counts[place]] * _RUN_ROWS
-    return any(counts[start : start + _RUN_ROWS] == run for start in range(max(place + 1 - _RUN_ROWS, 0), place + 1))
+def _is_in_run(counts: Sequence[int], index: int) -> bool:
+    """Return whether the row is one of several consecutive rows with the same number of cells."""
+    run = [counts[index]] * _RUN_ROWS
+    return any(counts[start : start + _RUN_ROWS] == run for start in range(max(index + 1 - _RUN_ROWS, 0), index + 1))
 
 
-def _is_cut(rows: Sequence[RawRow], full: int) -> bool:
-    """Return whether the file ends inside the last of these rows. Many programs write no last line break, so that is no proof."""
+def _is_truncated(rows: Sequence[RawRow], full_width: int) -> bool:
+    """Return whether the file ends in the middle of the last of these rows.
+
+    A missing final line break proves nothing, because many programs write none. The row must also differ from those above
+    it: it has fewer cells, or its last value looks like the beginning of the values in that column.
+    """
     _, cells, ending = rows[-1]
     if ending != "none":
         return ending == "open_quotation"
-    if len(cells) < full and all(len(other) != len(cells) for _, other, _ in rows[:-1]):
+    if len(cells) < full_width and all(len(other_cells) != len(cells) for _, other_cells, _ in rows[:-1]):
         return True
-    last = cells[-1].strip()
-    column = [other[len(cells) - 1].strip() for _, other, _ in rows[:-1] if len(other) >= len(cells)]
-    if last in column:
+    last_value = cells[-1].strip()
+    column = [other_cells[len(cells) - 1].strip() for _, other_cells, _ in rows[:-1] if len(other_cells) >= len(cells)]
+    if last_value in column:
         return False
-    if not last:
+    if not last_value:
         return len(column) >= _ROWS_FOR_NEVER_EMPTY
     values = list(filter(None, column))
     are_codes = len(set(map(len, values))) == 1 and all(sum(map(str.isdigit, text)) >= _CODE_DIGITS for text in values)
-    return any(text.startswith(last) for text in values) or (are_codes and len(last) < len(values[0]))
+    return any(text.startswith(last_value) for text in values) or (are_codes and len(last_value) < len(values[0]))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def sync(path: Path) -> None:
-    """Write a file, or a folder's list of names, to the disk. Until its folder is written, a new file may lose its name."""
+    """Flush a file, or a directory's entries, to disk. A new file can disappear in a crash until its directory is flushed."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)
@@ -17,14 +17,14 @@ def sync(path: Path) -> None:
 
 
 def write_whole(file: Path, content: bytes, *, prefix: str = "tmp", suffix: str = "") -> None:
-    """Write a private file that survives a power cut. Until it is complete, it has a name with this prefix and suffix."""
-    handle, beside = tempfile.mkstemp(suffix, prefix, file.parent)
+    """Write a file atomically and durably, readable only by its owner. ``prefix`` and ``suffix`` name the temporary file."""
+    handle, temporary_path = tempfile.mkstemp(suffix, prefix, file.parent)
     try:
-        with os.fdopen(handle, "wb") as out:
-            out.write(content)
-            out.flush()
+        with os.fdopen(handle, "wb") as output:
+            output.write(content)
+            output.flush()
             os.fsync(handle)
-        Path(beside).replace(file)
+        Path(temporary_path).replace(file)
     finally:
-        Path(beside).unlink(missing_ok=True)
+        Path(temporary_path).unlink(missing_ok=True)
     sync(file.parent)

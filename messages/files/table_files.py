@@ -1,4 +1,8 @@
-"""Find the tables in a file: text in any usual encoding or an Excel workbook, also in a ZIP or gzip archive."""
+"""Find the tables in a file: delimited text in any common encoding or an Excel workbook, possibly in a ZIP or gzip archive.
+
+A ``Part`` is one file of an archive or one sheet of a workbook. A ``Layout`` lists the columns that a kind of table must
+have.
+"""
 
 from __future__ import annotations
 
@@ -17,18 +21,19 @@ from messages.files.text import lines_of
 from messages.files.workbooks import worksheets_of
 
 HIDDEN_TABLE: Final = "It has a table. Unhide the sheet if its rows count, or else delete it."
-_TABLES: Final = ("", ".txt", ".csv", ".tsv", ".tab", ".psv", ".dat")
+_TABLE_SUFFIXES: Final = ("", ".txt", ".csv", ".tsv", ".tab", ".psv", ".dat")
 _ROW_CELLS_MIN: Final = 3
 """Notes often have two columns: a label and its value."""
-_VALUE: Final = re.compile(r"\d{3}|\d/\d|^\d+$")
-"""Each of our rows has a number or a date, and a header has none."""
+_DATA_VALUE: Final = re.compile(r"\d{3}|\d/\d|^\d+$")
+"""Matches a number or a date. Every data row of our tables has one, and a header has none."""
 
 
 @dataclass(frozen=True, slots=True)
 class Part:
     """A file of an archive, or a sheet of a workbook. ``name`` is empty for a plain file.
 
-    ``may_be_other``: if it has no header, it is no broken table but notes or a document, and can be left out.
+    ``may_be_other`` means that it can be skipped if it has no header, because it may be notes or a document instead of a
+    table.
     """
 
     name: str
@@ -49,12 +54,12 @@ class FoundTable:
 
 @contextmanager
 def parts_of(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = False) -> Iterator[Sequence[Part]]:
-    """Provide what may be a table in a seekable stream. A readme is left out, and files of other kinds have no lines.
+    """Open the parts of a seekable stream that may be tables. A README is skipped, and other file types have no lines.
 
-    ``with_hidden`` adds the hidden sheets, so that the caller can tell whether they have rows.
+    ``with_hidden`` includes hidden sheets, so that the caller can check whether they have rows.
 
     Raises:
-        Malformed: it is past a limit, encrypted or damaged. Damage may show only when the block reads.
+        Malformed: the file exceeds a limit, or is encrypted or damaged. This can also be raised while reading.
     """
     with ExitStack() as stack:
         streams = [("", file)]
@@ -74,7 +79,7 @@ def parts_of(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fals
                         others.append(replace(sheet, name=f"{prefix}hidden sheet {title}", is_hidden=True))
             elif path.stem == "readme":
                 continue
-            elif path.suffix in _TABLES:
+            elif path.suffix in _TABLE_SUFFIXES:
                 parts.append(Part(name, stack.enter_context(closing(lines_of(stream)))))
             else:
                 others.append(Part(name, iter(()), may_be_other=True))
@@ -85,70 +90,77 @@ def parts_of(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fals
 
 @contextmanager
 def open_table(file: IO[bytes], layouts: Sequence[Layout], limits: ArchiveLimits) -> Iterator[FoundTable]:
-    """Provide the one table of a seekable stream that fits a layout. Rows are read as the block asks for them.
+    """Open the only table in a seekable stream that matches one of the layouts. Its rows are read lazily.
 
     Raises:
-        Malformed: as ``parts_of``, several sheets or files fit, or rows would be left out.
-        Invalid: none fits, or, while rows are read, a quotation has no end.
+        Malformed: the file is unreadable, several parts match, or a part that would be skipped has data rows.
+        Invalid: no part matches, or, while rows are read, a quoted value is never closed.
     """
     with parts_of(file, limits, with_hidden=True) as parts:
         tables: list[tuple[str, Table]] = []
-        others: list[_Other] = []
+        non_tables: list[_NonTable] = []
         for part in parts:
-            found = _table_in(part, layouts)
-            if isinstance(found, _Other):
-                others.append(found)
+            result = _read_header(part, layouts)
+            if isinstance(result, _NonTable):
+                non_tables.append(result)
             elif part.is_hidden:
                 raise Malformed(f"{part.name}: {HIDDEN_TABLE}")
             else:
-                tables.append((part.name, found))
-        if not tables and len(others) == 1:
-            raise others[0].error
-        if not tables:
-            raise Malformed(" ".join(f"{other.name}: {other.error.text}" for other in others))
-        if len(tables) > 1:
-            names = "; ".join(name for name, _ in tables)
-            raise Malformed(f"It has {len(tables)} tables ({names}). Save each as a file of its own.")
-        name, table = tables[0]
-        for other in others:
-            if other.has_rows:
-                raise Malformed(
-                    f"{other.name} has rows, but not the header of {name}. If they count, save them with that header as "
-                    "a file of their own. Then remove them from this file."
-                )
-        yield FoundTable(table, name, tuple(other.name for other in others))
+                tables.append((part.name, result))
+        yield _select_only_table(tables, non_tables)
 
 
-class _Other(NamedTuple):
-    """A part whose header does not fit."""
+def _select_only_table(tables: Sequence[tuple[str, Table]], non_tables: Sequence[_NonTable]) -> FoundTable:
+    """Return the table, or raise an error unless there is exactly one and no other part has data rows."""
+    if not tables and len(non_tables) == 1:
+        raise non_tables[0].error
+    if not tables:
+        raise Malformed(" ".join(f"{non_table.name}: {non_table.error.text}" for non_table in non_tables))
+    if len(tables) > 1:
+        names = "; ".join(name for name, _ in tables)
+        raise Malformed(f"It has {len(tables)} tables ({names}). Save each as a file of its own.")
+    name, table = tables[0]
+    for non_table in non_tables:
+        if non_table.has_rows:
+            raise Malformed(
+                f"{non_table.name} has rows, but not the header of {name}. If they count, save them with that header as "
+                "a file of their own. Then remove them from this file."
+            )
+    return FoundTable(table, name, left_out=tuple(non_table.name for non_table in non_tables))
+
+
+class _NonTable(NamedTuple):
+    """A part whose header matches no layout. ``has_rows`` means that it nevertheless seems to hold data rows."""
 
     name: str
     error: Permanent
     has_rows: bool
 
 
-def _table_in(part: Part, layouts: Sequence[Layout]) -> Table | _Other:
-    lines, again = tee(part.lines)  # ``again`` ends with this call, so the rows are not kept for it
+def _read_header(part: Part, layouts: Sequence[Layout]) -> Table | _NonTable:
+    lines, lines_copy = tee(part.lines)  # The copy is dropped on return, so ``tee`` does not buffer the whole table.
     try:
         return Table(lines, layouts, is_sheet=part.is_sheet)
     except Permanent as error:
-        top: list[str] = []
+        first_lines: list[str] = []
         with suppress(Malformed):
-            top.extend(line for line in islice(again, TITLE_ROWS_MAX + 1) if line.strip())
+            first_lines.extend(line for line in islice(lines_copy, TITLE_ROWS_MAX + 1) if line.strip())
         separators = "\t" if part.is_sheet else SEPARATORS
-        return _Other(part.name, error, any(_has_rows(top, mark, layout) for mark in separators for layout in layouts))
+        has_rows = any(_has_rows(first_lines, separator, layout) for separator in separators for layout in layouts)
+        return _NonTable(part.name, error, has_rows)
 
 
-def _has_rows(top: Sequence[str], separator: str, layout: Layout) -> bool:
-    """Return whether some first lines seem to go on with a table, and are neither notes nor a table of another kind."""
-    filled = ([text for cell in line.split(separator) if (text := cell.strip('" \r\n'))] for line in top)
-    wide = [cells for cells in filled if len(cells) >= max(len(layout.required) - 1, _ROW_CELLS_MIN)]
-    if not wide or len(wide) < len(top) / 2:
+def _has_rows(first_lines: Sequence[str], separator: str, layout: Layout) -> bool:
+    """Return whether these lines look like a continuation of the table, rather than notes or an unrelated table."""
+    filled_rows = ([text for cell in line.split(separator) if (text := cell.strip('" \r\n'))] for line in first_lines)
+    wide_rows = [cells for cells in filled_rows if len(cells) >= max(len(layout.required) - 1, _ROW_CELLS_MIN)]
+    if not wide_rows or len(wide_rows) < len(first_lines) / 2:
         return False
-    if any(map(_VALUE.search, wide[0])):
+    if any(map(_DATA_VALUE.search, wide_rows[0])):
         return True
+    # The first row is a header. It counts if it lacks only one of the required columns.
     lacking_one = combinations(layout.required, max(len(layout.required) - 1, 1))
     with suppress(Permanent):
-        Table(top, [replace(layout, required=required) for required in lacking_one])
+        Table(first_lines, [replace(layout, required=required) for required in lacking_one])
         return True
     return False

@@ -1,7 +1,7 @@
-"""Read a table from lines of text, with any usual separator. Columns are found by name, in any case and order.
+"""Read a table from lines of delimited text, with any common separator. Columns are found by name, in any case and order.
 
-Title rows above the header (Excel's ``sep=;`` is one), empty rows, repeated headers, the rules and footers of
-database clients, and unknown columns are skipped.
+The reader skips title rows above the header (including Excel's ``sep=;``), empty rows, repeated headers, the divider
+lines and footers that database clients print, and unknown columns.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _KEPT_AS_TEXT: Final = re.compile(r'^\s*="([\w -]*)"\s*$')  # Exports write ="06
 _NAMED_SEPARATOR: Final = re.compile(r'\ufeff?"?sep=([^\w"\r\n])', re.IGNORECASE)
 _NOT_IN_NAMES: Final = re.compile(r"[\W_]+")
 _LINE_BREAKS: Final = ("\n", "\r")
-_RULE: Final = re.compile(r"\+?--[-+\s]*")
+_DIVIDER_LINE: Final = re.compile(r"\+?--[-+\s]*")
 _FOOTER: Final = re.compile(
     r"\(\d+ (rows?|row\(s\))( affected)?\)|(\d+|no) rows? (selected\.?|in set\b.*)|(Completion time:|Elapsed:|SQL>) .*"
 )
@@ -36,14 +36,14 @@ csv.field_size_limit(max(csv.field_size_limit(), LINE_CHARS_MAX))  # The module 
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """A kind of table.
+    """The columns that a kind of table has.
 
     Args:
-        name: what people call it, for errors.
-        required: the columns without which a table is not of this kind.
-        optional: columns that count as empty if the table lacks them.
-        is_row_a_line: no cell has a line end, so a quotation mark that is never closed is part of the text.
-        advice: a sentence for somebody whose header does not fit.
+        name: what users call this kind of table, for error messages.
+        required: the columns that the header must have.
+        optional: the columns that are read as empty if the header lacks them.
+        is_row_a_line: cells never contain line breaks, so an unclosed quotation mark is part of the text.
+        advice: a sentence to add to the error if the header does not match.
     """
 
     name: str
@@ -75,13 +75,14 @@ class Row(NamedTuple):
 
 
 class Table:
-    """A table of one of several layouts. Its rows can be read once.
+    """A table that matches one of several layouts. Its rows can be iterated only once.
 
-    ``absent`` has the optional columns that it lacks, and ``unknown`` the names in its header that the layout lacks.
-    ``is_sheet``: the lines come from a workbook. It stores no empty cells, so no row is too short.
+    ``absent`` lists the optional columns that the table lacks, and ``unknown`` its columns that the layout does not
+    define. ``is_sheet`` means that the lines come from a workbook. Workbooks do not store empty cells, so a short row is
+    not damaged.
 
     Raises:
-        Invalid: no header fits, or, while rows are read, a quotation has no end or the last line is cut off.
+        Invalid: no header matches, or, while rows are read, a quoted value is never closed or the last line is truncated.
     """
 
     def __init__(self, lines: Iterable[str], layouts: Sequence[Layout], *, is_sheet: bool = False) -> None:
@@ -89,110 +90,119 @@ class Table:
         header = _find_header(self._lines, layouts)
         self.layout, self.width = header.layout, len(header.cells)
         self._header, self.header_line = header, header.line
-        names = [_comparable(cell) for cell in header.cells]
-        wanted = [_comparable(column) for column in self.layout.columns]
-        for column, name in zip(self.layout.columns, wanted, strict=True):
+        names = [_normalize_name(cell) for cell in header.cells]
+        layout_names = [_normalize_name(column) for column in self.layout.columns]
+        for column, name in zip(self.layout.columns, layout_names, strict=True):
             if names.count(name) > 1:
                 raise fault(header.line, "header", f"has the column {column} twice")
-        self._places = [names.index(name) if name in names else self.width for name in wanted]
-        self._shape = Shape(header.cells, max(self._places[: len(self.layout.required)]) + 1)
+        # An absent column points just past the row's end, where iteration adds an empty cell.
+        self._column_indexes = [names.index(name) if name in names else self.width for name in layout_names]
+        required_indexes = self._column_indexes[: len(self.layout.required)]
+        self._shape = Shape(header.cells, width_min=max(required_indexes) + 1)  # Detects damaged rows.
         self._is_sheet, self.separator = is_sheet, header.separator
-        self.absent = tuple(column for column in self.layout.optional if _comparable(column) not in names)
-        self.unknown = tuple(cell.strip() for cell in header.cells if _comparable(cell) not in ("", *wanted))
+        self.absent = tuple(column for column in self.layout.optional if _normalize_name(column) not in names)
+        self.unknown = tuple(cell.strip() for cell in header.cells if _normalize_name(cell) not in ("", *layout_names))
 
     def __iter__(self) -> Iterator[Row]:
         """Yield the rows that have any text."""
-        places, width, rows = self._places, self.width, self._with_text()
+        indexes, width, rows = self._column_indexes, self.width, self._read_data_rows()
         if self._is_sheet:
-            judged: Iterator[tuple[int, list[str], bool]] = (
+            checked_rows: Iterator[tuple[int, list[str], bool]] = (
                 (line, cells, not self._shape.has_surplus(cells)) for line, cells, _ in rows
             )
         else:
-            judged = self._shape.judged(rows)
-        for line, cells, is_whole in judged:
+            checked_rows = self._shape.judged(rows)
+        for line, cells, is_whole in checked_rows:
             padded = cells[:width] + [""] * (width + 1 - min(len(cells), width))  # the last stands for absent columns
-            yield Row(line, [padded[place].strip() for place in places], is_whole)
+            yield Row(line, [padded[index].strip() for index in indexes], is_whole)
 
-    def _with_text(self) -> Iterator[RawRow]:
-        for row in self._one_a_line() if self.layout.is_row_a_line else self._quoted():
-            cells = row[1]
+    def _read_data_rows(self) -> Iterator[RawRow]:
+        rows = self._read_single_line_rows() if self.layout.is_row_a_line else self._read_csv_rows()
+        for row in rows:
+            _, cells, _ = row
             text = "".join(cells).strip()
             if text in ("", _END_OF_FILE) or cells == self._header.cells:
                 continue
-            if (text[0] in "+-" and _RULE.fullmatch(text)) or (text == cells[0].strip() and _FOOTER.fullmatch(text)):
+            is_divider = text[0] in "+-" and _DIVIDER_LINE.fullmatch(text)
+            if is_divider or (text == cells[0].strip() and _FOOTER.fullmatch(text)):
                 continue
-            if "\u00a0" in text:  # Text that was copied from a web page has such blanks.
+            if "\u00a0" in text:  # Text that was copied from a web page has non-breaking spaces.
                 cells[:] = [cell.replace("\u00a0", " ") for cell in cells]
             if '="' in text:
                 cells[:] = [_KEPT_AS_TEXT.sub(r"\1", cell) for cell in cells]
             yield row
 
-    def _quoted(self) -> Iterator[RawRow]:
+    def _read_csv_rows(self) -> Iterator[RawRow]:
+        """Yield rows in which a quoted value may span lines. An unclosed quote is an error, because it hides rows."""
         ending: Ending = "line_break"
 
         def lines() -> Iterator[str]:
             nonlocal ending
             for text in self._lines:
-                ending = self._ending_of(text)
+                ending = self._classify_ending(text)
                 yield text
-            ending = "open_quotation"  # Only inside one does the reader ask for more before it gives the row.
+            ending = "open_quotation"  # The CSV reader gets here in mid-row only inside a quoted value.
 
         reader = csv.reader(lines(), delimiter=self._header.separator, skipinitialspace=True)
-        first = line = self._header.line + 1
+        first_line = line = self._header.line + 1
         try:
             for cells in reader:
-                next_line = first + reader.line_num
-                has_lines = next_line > line + 1
-                if ending == "open_quotation" and (has_lines or cells[-1].endswith(_LINE_BREAKS)):  # else it is cut off
-                    raise _open_quotation(line)
-                if has_lines and any(map(self._has_swallowed_rows, cells)):
-                    raise _open_quotation(line)
+                next_line = first_line + reader.line_num
+                spans_lines = next_line > line + 1
+                # An open quote on a last line without a line break is only a truncated row, which is flagged later.
+                if ending == "open_quotation" and (spans_lines or cells[-1].endswith(_LINE_BREAKS)):
+                    raise _build_open_quote_error(line)
+                if spans_lines and any(map(self._has_swallowed_rows, cells)):
+                    raise _build_open_quote_error(line)
                 yield line, cells, ending
                 line = next_line
         except csv.Error:
-            if first + reader.line_num > line + 1:
-                raise _open_quotation(line) from None
+            if first_line + reader.line_num > line + 1:
+                raise _build_open_quote_error(line) from None
             raise fault(line, "columns", f"a cell has a line break or over {LINE_CHARS_MAX:,} characters") from None
 
-    def _ending_of(self, text: str) -> Ending:
+    def _classify_ending(self, text: str) -> Ending:
         # A caller may have taken the line breaks off all lines.
         return "line_break" if text.endswith(_LINE_BREAKS) or not self._header.has_line_break else "none"
 
     def _has_swallowed_rows(self, cell: str) -> bool:
+        """Return whether a quoted cell contains what looks like a whole row, because of a stray quotation mark."""
         return cell.count(self._header.separator) >= self.width - 1 and ("\n" in cell or "\r" in cell)
 
-    def _one_a_line(self) -> Iterator[RawRow]:
+    def _read_single_line_rows(self) -> Iterator[RawRow]:
         separator = self._header.separator
         for line, text in enumerate(self._lines, start=self._header.line + 1):
             cells = text.rstrip("\r\n").split(separator)
             if '"' in text:
-                quoted = _cells(text, separator)
+                quoted = _parse_line(text, separator)
                 if quoted and (len(quoted) == self.width or len(cells) != self.width):
                     cells = quoted
             if len(cells) < self.width and not text.endswith(_LINE_BREAKS) and text.strip(" \x1a"):
                 raise fault(line, "columns", "the file ends in the middle of this row; download or copy it again")
-            yield line, cells, self._ending_of(text)
+            yield line, cells, self._classify_ending(text)
 
 
 def fault(line: int, column: str, text: str) -> Invalid:
     """Return the error for one cell."""
-    where = f"line {line}, {column}"
-    return Invalid(f"{where}: {text}.", faults=(FieldFault(where, "wrong_entry", text),))
+    location = f"line {line}, {column}"
+    return Invalid(f"{location}: {text}.", faults=(FieldFault(location, "wrong_entry", text),))
 
 
 def not_whole(line: int, width: int) -> Invalid:
-    """Return the error for a row that is not whole."""
+    """Return the error for a row that is truncated or has the wrong number of cells."""
     return fault(line, "columns", f"must have {width} columns, and end with a line break")
 
 
 def all_faults(errors: Sequence[Invalid]) -> Invalid:
-    """Return one error for many. Its text has the first of them."""
+    """Combine many errors into one. Its text lists only the first ones."""
     text = " ".join(error.text for error in errors[:_FAULTS_LISTED])
     more = f" And {len(errors) - _FAULTS_LISTED} more." if len(errors) > _FAULTS_LISTED else ""
-    return Invalid(text + more, faults=tuple(one for error in errors for one in error.faults))
+    return Invalid(text + more, faults=tuple(field_error for error in errors for field_error in error.faults))
 
 
 class _Header(NamedTuple):
+    """A line that may be the header of a layout. ``missing`` lists the required columns that it lacks."""
+
     line: int
     separator: str
     cells: list[str]
@@ -201,41 +211,43 @@ class _Header(NamedTuple):
     has_line_break: bool
 
     @property
-    def found(self) -> int:
+    def matched_columns(self) -> int:
         return len(self.layout.required) - len(self.missing)
 
 
 def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
     """Read up to the first line that has all required columns of a layout. The first such layout is taken."""
-    near, separators = [], SEPARATORS
+    partial_matches, separators = [], SEPARATORS
     for line, text in enumerate(islice(lines, TITLE_ROWS_MAX + 1), start=1):
-        if line == 1 and (named := _NAMED_SEPARATOR.match(text)):
-            separators = named[1] + SEPARATORS
+        if line == 1 and (declaration := _NAMED_SEPARATOR.match(text)):
+            separators = declaration[1] + SEPARATORS
         for separator in separators:
-            cells = _cells(text.lstrip("\ufeff"), separator)
-            names = set(map(_comparable, cells))
+            cells = _parse_line(text.lstrip("\ufeff"), separator)
+            names = set(map(_normalize_name, cells))
             for layout in layouts:
-                missing = [column for column in layout.required if _comparable(column) not in names]
+                missing = [column for column in layout.required if _normalize_name(column) not in names]
                 header = _Header(line, separator, cells, layout, missing, text.endswith(_LINE_BREAKS))
                 if not missing:
                     return header
-                if header.found:
-                    near.append(header)
-    if not near:
+                if header.matched_columns:
+                    partial_matches.append(header)
+    if not partial_matches:
         kinds = " or ".join(dict.fromkeys(layout.name for layout in layouts))
-        error = _wrong_header(1, f"is no header of {kinds}", layouts[0])
+        error = _build_header_error(1, f"is no header of {kinds}", layouts[0])
         raise NoHeader(error.text, faults=error.faults)
-    best = max(near, key=lambda header: header.found)
-    raise _wrong_header(best.line, f"lacks {', '.join(best.missing)}, which {best.layout.name} must have", best.layout)
+    best = max(partial_matches, key=lambda header: header.matched_columns)
+    raise _build_header_error(
+        best.line, f"lacks {', '.join(best.missing)}, which {best.layout.name} must have", best.layout
+    )
 
 
-def _wrong_header(line: int, text: str, layout: Layout) -> Invalid:
+def _build_header_error(line: int, text: str, layout: Layout) -> Invalid:
     if not layout.advice:
         return fault(line, "header", text)
     return fault(line, "header", f"{text}. Its header needs {', '.join(layout.required)}. {layout.advice}")
 
 
-def _cells(text: str, separator: str) -> list[str]:
+def _parse_line(text: str, separator: str) -> list[str]:
     """Return the cells of one line, or none if its quotation marks do not pair up."""
     try:
         return next(csv.reader([text], delimiter=separator, skipinitialspace=True, strict=True), [])
@@ -243,9 +255,9 @@ def _cells(text: str, separator: str) -> list[str]:
         return []
 
 
-def _comparable(name: str) -> str:
+def _normalize_name(name: str) -> str:
     return _NOT_IN_NAMES.sub("", name).casefold()
 
 
-def _open_quotation(line: int) -> Invalid:
+def _build_open_quote_error(line: int) -> Invalid:
     return fault(line, "columns", "a column has no end; is a quotation mark closed?")

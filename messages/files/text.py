@@ -1,6 +1,6 @@
-"""Turn bytes into text: UTF-8, UTF-16, and Windows-1252 for exactly those bytes that are not UTF-8.
+"""Decode text files: UTF-8, UTF-16, and Windows-1252 for just those bytes that are not valid UTF-8.
 
-The encoding is not guessed for a whole file, because one stray byte would then garble every accent in it.
+The encoding is not guessed for the file as a whole, because one stray byte would then garble every accent in it.
 """
 
 from __future__ import annotations
@@ -19,25 +19,26 @@ LINE_CHARS_MAX: Final = 1024 * 1024
 """No table has such a line. The limit keeps a file without line ends out of the memory."""
 
 _DAMAGED_UTF_16: Final = "Its UTF-16 text is damaged or cut off. Save or copy it again."
-_EMPTY_TEXT: Final = re.compile(r"(?<![\w\0])\0(?![\w\0])")  # SQL Server's bcp writes it as one zero byte.
+_EMPTY_TEXT: Final = re.compile(r"(?<![\w\0])\0(?![\w\0])")  # SQL Server's bcp writes an empty string as one zero byte.
 # Windows gives its five unassigned bytes the control characters of the same number. Python's codec refuses them.
-_WINDOWS: Final = "".join(bytes([byte]).decode("cp1252", "ignore") or chr(byte) for byte in range(256))
-_STRAY: Final = {0xDC00 + byte: _WINDOWS[byte] for byte in range(128, 256)}
+_WINDOWS_1252_TABLE: Final = "".join(bytes([byte]).decode("cp1252", "ignore") or chr(byte) for byte in range(256))
+_STRAY_BYTES: Final = {0xDC00 + byte: _WINDOWS_1252_TABLE[byte] for byte in range(128, 256)}
+"""Maps each surrogate that ``surrogateescape`` makes of an invalid byte to that byte's Windows-1252 character."""
 
 
 def decode(raw: bytes, encoding: str = UTF_8) -> str:
     """Return the text of some bytes. This never fails: what is not UTF-8 is read as Windows-1252."""
     if encoding == WINDOWS_1252:
-        return codecs.charmap_decode(raw, "strict", _WINDOWS)[0]
+        return codecs.charmap_decode(raw, "strict", _WINDOWS_1252_TABLE)[0]
     try:
         return raw.decode()
     except UnicodeDecodeError:
-        return raw.decode(errors="surrogateescape").translate(_STRAY)
+        return raw.decode(errors="surrogateescape").translate(_STRAY_BYTES)
 
 
 def encode(text: str, encoding: str = UTF_8) -> bytes:
     """Return the bytes of a text that ``decode`` returned."""
-    return bytes(map(_WINDOWS.index, text)) if encoding == WINDOWS_1252 else text.encode()
+    return bytes(map(_WINDOWS_1252_TABLE.index, text)) if encoding == WINDOWS_1252 else text.encode()
 
 
 def text_of(raw: bytes) -> str:
@@ -71,15 +72,18 @@ def lines_of(stream: IO[bytes]) -> Generator[str]:
     encoding = encoding_of(stream.read(4))
     stream.seek(0)
     errors = "surrogateescape" if encoding == "utf-8-sig" else "strict"
-    text, number = io.TextIOWrapper(stream, encoding, errors, newline=""), 0
+    text, line_number = io.TextIOWrapper(stream, encoding, errors, newline=""), 0
     try:
         while line := text.readline(LINE_CHARS_MAX + 1):
-            number += 1
+            line_number += 1
             if len(line) > LINE_CHARS_MAX:
-                raise Malformed(f"Line {number} has more than {LINE_CHARS_MAX:,} characters.")
-            if "\0" in line and "\0" in (line := _EMPTY_TEXT.sub("", line)):
-                raise Malformed(f"Line {number} has a zero byte. The file is damaged, or it is no text.")
-            yield line if line.isascii() else line.translate(_STRAY).removeprefix("\ufeff")  # of joined files
+                raise Malformed(f"Line {line_number} has more than {LINE_CHARS_MAX:,} characters.")
+            if "\0" in line:
+                line = _EMPTY_TEXT.sub("", line)
+                if "\0" in line:
+                    raise Malformed(f"Line {line_number} has a zero byte. The file is damaged, or it is no text.")
+            # Concatenated files can have a byte order mark at the start of any line.
+            yield line if line.isascii() else line.translate(_STRAY_BYTES).removeprefix("\ufeff")
     except UnicodeError:
         raise Malformed(_DAMAGED_UTF_16) from None
     finally:
@@ -93,7 +97,7 @@ def encoding_of(start: bytes) -> str:
         return "utf-16"
     if 0 not in start:
         return "utf-8-sig"
-    # Without a mark, UTF-16 shows by the zero bytes of its first two letters.
+    # Without a byte order mark, UTF-16 is recognized by the zero bytes of its first two letters.
     zeros = [byte == 0 for byte in start]
     if zeros == [False, True, False, True]:
         return "utf-16-le"

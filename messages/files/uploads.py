@@ -1,4 +1,4 @@
-"""Tell from its name whether an uploaded file is finished, and give it a message id. Folders and SFTP share these rules."""
+"""Decide from its name whether an upload is complete, and derive its message ID. Watched folders and SFTP share these rules."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import os
 from typing import Final
 
 UNFINISHED_ENDINGS: Final = (".up", ".part", ".partial", ".filepart", ".tmp", ".crdownload")
-"""Programs write under such a name, and rename the file when it is whole. VistA uses ``.UP``."""
+"""Clients upload under such a name, and rename the file when it is complete. The VA's VistA uses ``.UP``."""
 _SYSTEM_NAMES: Final = frozenset({"thumbs.db", "desktop.ini"})
 
 
@@ -22,7 +22,7 @@ def is_system_file(name: str) -> bool:
 
 
 def message_id_of(name: str, content: bytes, *, attempt: str = "") -> str:
-    """Return an id that is the same for each retry of one attempt to send this file. Other content is a new message."""
+    """Return an ID that is the same for each retry of one attempt to send this file. Other content is a new message."""
     digest = hashlib.sha256(os.fsencode(f"{attempt}/{name}" if attempt else name) + b"\0")
     digest.update(content)
     return f"file-{digest.hexdigest()}"

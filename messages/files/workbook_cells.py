@@ -27,59 +27,67 @@ class CellTexts:
 
     Args:
         format_ids: the number format of each style.
-        own_formats: the formats that are not built in, by id.
+        own_formats: the formats that are not built in, by ID.
         is_1904: whether days count from 1904, as in old versions for the Mac.
     """
 
     def __init__(self, format_ids: Sequence[int], own_formats: dict[int, str], *, is_1904: bool) -> None:
         formats = BUILTIN_FORMATS | {key: code[:_FORMAT_CHARS_MAX] for key, code in own_formats.items()}
         self._formats = [formats.get(key, "General") for key in format_ids] or ["General"]
-        self._dates = {code: is_timedelta_format(code) for code in set(self._formats) if is_date_format(code)}
+        self._is_duration_by_date_format = {
+            code: is_timedelta_format(code) for code in set(self._formats) if is_date_format(code)
+        }
         self._epoch = MAC_EPOCH if is_1904 else WINDOWS_EPOCH
 
     def text_of(self, kind: str, style: str, value: str) -> str:
-        """Return the text of a cell with the attributes ``t`` and ``s``."""
+        """Return a cell's text. ``kind`` is its XML attribute ``t`` (number, boolean, date or text), and ``style`` is ``s``."""
         match kind:
             case "n":
-                return self._of_number(float(value), self._formats[int(style)])
+                return self._format_numeric_cell(float(value), self._formats[int(style)])
             case "b":
                 return "true" if int(value) else "false"
             case "d":
-                return _of_moment(from_ISO8601(value))
-        return _ESCAPED.sub(lambda found: chr(int(found[1], 16)), value).replace("\0", "") if "_x" in value else value
+                return _format_datetime(from_ISO8601(value))
+        if "_x" not in value:
+            return value
+        return _ESCAPED.sub(lambda match: chr(int(match[1], 16)), value).replace("\0", "")
 
-    def _of_number(self, number: float, number_format: str) -> str:
-        if number_format not in self._dates:
-            return _number(number, number_format)
+    def _format_numeric_cell(self, number: float, number_format: str) -> str:
+        if number_format not in self._is_duration_by_date_format:
+            return _format_number(number, number_format)
         try:
-            return _of_moment(from_excel(number, self._epoch, timedelta=self._dates[number_format]))
+            return _format_datetime(
+                from_excel(number, self._epoch, timedelta=self._is_duration_by_date_format[number_format])
+            )
         except (OverflowError, ValueError):
             return "#VALUE!"
 
 
-def _of_moment(moment: object) -> str:
-    if not isinstance(moment, datetime):
-        return str(moment)
-    return moment.date().isoformat() if moment.time() == time() else moment.isoformat(timespec="seconds")
+def _format_datetime(value: object) -> str:
+    if not isinstance(value, datetime):
+        return str(value)
+    return value.date().isoformat() if value.time() == time() else value.isoformat(timespec="seconds")
 
 
-def _number(number: float, number_format: str) -> str:
+def _format_number(number: float, number_format: str) -> str:
+    """Return a number as Excel shows it. For example, 6103 with the format ``00000`` becomes ``06103``."""
     if abs(number) >= 10**_EXACT_DIGITS:
         return f"{number:.{_EXACT_DIGITS - 1}E}"  # Digits were lost, so it must not pass for an identifier.
-    text = f"{Decimal(f'{number:.{_EXACT_DIGITS}g}'):f}"
+    rounded = Decimal(f"{number:.{_EXACT_DIGITS}g}")
+    text = f"{rounded:f}"
     if not text.isdigit():
         return text
-    shape = _shape_of(number_format, is_short=len(text) <= 5)
-    if len(text) > shape.count("0"):
+    mask = _find_digit_mask(number_format, is_short=len(text) <= 5)
+    if len(text) > mask.count("0"):
         return text
-    digits = iter(text.zfill(shape.count("0")))
-    return "".join(next(digits) if sign == "0" else sign for sign in shape)
+    digits = iter(text.zfill(mask.count("0")))
+    return "".join(next(digits) if character == "0" else character for character in mask)
 
 
 @lru_cache(maxsize=256)
-def _shape_of(number_format: str, *, is_short: bool) -> str:
+def _find_digit_mask(number_format: str, *, is_short: bool) -> str:
     """Return the zeros and hyphens of a format such as ``00000-0000``, or nothing for a format of amounts."""
-    plain = number_format.replace("\\", "").replace('"', "").removesuffix(";@")
-    if _ZIP_CODE_FORMATS.fullmatch(plain):
+    bare_format = number_format.replace("\\", "").replace('"', "").removesuffix(";@")
+    if _ZIP_CODE_FORMATS.fullmatch(bare_format):
         return "00000" if is_short else "00000-0000"
-    return plain if _ONLY_ZEROS.fullmatch(plain) else ""
+    return bare_format if _ONLY_ZEROS.fullmatch(bare_format) else ""

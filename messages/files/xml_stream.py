@@ -1,4 +1,4 @@
-"""Read XML of any size in little memory. ElementTree holds a whole element, and all its text, before anybody can check it."""
+"""Stream XML of any size in little memory. ElementTree loads a whole element and its text before their size can be checked."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _NAMES_MAX: Final = 2000
 _NAME_CHARS_MAX: Final = 100_000
 
 Element = tuple[str, str, dict[str, str], str]
-"""The names of its parent and of itself, without prefixes; its attributes; the text after its last child."""
+"""The parent's tag and the element's tag (without namespace prefixes), its attributes, and the text after its last child."""
 
 
 class TextTooLong(ExpatError):
@@ -27,18 +27,19 @@ def elements_of(stream: IO[bytes], text_chars_max: int) -> Iterator[Element]:
     Raises:
         ExpatError: the XML is damaged, has a DTD, or is past a limit.
     """
-    ended: list[Element] = []
-    opened: list[tuple[str, dict[str, str]]] = [("", {})]
+    finished: list[Element] = []
+    open_elements: list[tuple[str, dict[str, str]]] = [("", {})]
     texts: list[str] = []
-    names: dict[str, str] = {}
+    names: dict[str, str] = {}  # The parser interns every tag and attribute name here.
 
     def start(name: str, attributes: dict[str, str]) -> None:
-        opened.append((name.rpartition(":")[2], attributes))
+        open_elements.append((name.rpartition(":")[2], attributes))
         texts.clear()
 
     def end(_: str) -> None:
-        name, attributes = opened.pop()
-        ended.append((opened[-1][0], name, attributes, "".join(texts)))
+        name, attributes = open_elements.pop()
+        parent_name, _attributes = open_elements[-1]
+        finished.append((parent_name, name, attributes, "".join(texts)))
         texts.clear()
 
     parser = ParserCreate(intern=names)
@@ -51,17 +52,17 @@ def elements_of(stream: IO[bytes], text_chars_max: int) -> Iterator[Element]:
             raise TextTooLong
         if (
             stream.tell() - parser.CurrentByteIndex > _TAG_BYTES_MAX
-            or len(opened) > _DEPTH_MAX
+            or len(open_elements) > _DEPTH_MAX
             or len(names) > _NAMES_MAX
             or sum(map(len, names)) > _NAME_CHARS_MAX
         ):
             raise ExpatError
-        yield from ended
-        ended.clear()
+        yield from finished
+        finished.clear()
     parser.Parse(b"", True)
-    yield from ended
+    yield from finished
 
 
 def _refuse_dtd(*_: object) -> NoReturn:
-    """Refuse it because its entities could expand without bounds."""
+    """Reject a DTD, because its entities could expand without limit."""
     raise ExpatError

@@ -1,4 +1,4 @@
-"""Read the registry's list of medical marijuana cards from a table or a workbook (rule 101)."""
+"""Read the state registry's list of medical marijuana cards from a CSV file or a workbook (rule 101)."""
 
 from __future__ import annotations
 
@@ -27,85 +27,91 @@ _LIMITS: Final = ArchiveLimits(200 * 2**20)
 """So many cards take about this much as the XML of a workbook."""
 _ERRORS_MAX: Final = 5
 """More would repeat one mistake, and not fit above a form."""
-_STATUS: Final = ("Status", "Card status", "Registration status")
+_STATUS_COLUMNS: Final = ("Status", "Card status", "Registration status")
 _LAYOUTS: Final = tuple(
-    Layout("a list of cards", names, _STATUS, advice="Rename the columns in the file")
+    Layout("a list of cards", names, _STATUS_COLUMNS, advice="Rename the columns in the file")
     for names in product(
         ("Card number", "Card no", "Card ID", "Registration number", "Card", "Number"),
         ("Date of birth", "Birth date", "DOB"),
         ("Valid until", "Expiration date", "Expiry date", "Expiration", "Expires"),
     )
 )
-_NUMBER: Final[TypeAdapter[str]] = TypeAdapter(CardNumber)
-_VALID: Final = ("active", "valid")
-_ENDED: Final = ("expired", "revoked", "suspended", "inactive", "canceled", "cancelled")
+"""Every combination of the accepted column names. Cells are in this order: number, birth date, expiration, statuses."""
+_CARD_NUMBER: Final[TypeAdapter[str]] = TypeAdapter(CardNumber)
+_VALID_STATUSES: Final = ("active", "valid")
+_ENDED_STATUSES: Final = ("expired", "revoked", "suspended", "inactive", "canceled", "cancelled")
 
 
 @dataclass(frozen=True, slots=True)
 class CardFile:
-    """Each card of a file once. ``left_out`` names the columns, sheets and files in it that were not read."""
+    """The distinct cards of a file. ``left_out`` names the columns, sheets and files in it that were ignored."""
 
     cards: tuple[Card, ...]
     left_out: tuple[str, ...]
 
 
 def read_cards(content: bytes, *, today: date) -> CardFile:
-    """Return the cards of a file. One whose status is not valid ends yesterday at the latest.
+    """Return the cards of a file. A card whose status says that it has ended expires yesterday at the latest.
 
     Raises:
         Invalid, Malformed: any part of the file cannot be read. The text names line, column and cause, and no value.
     """
     calendar, errors = Calendar(today=today), list[Invalid]()
-    seen: dict[str, tuple[int, Card]] = {}
-    with open_table(BytesIO(content), _LAYOUTS, _LIMITS) as found:
-        layout = found.table.layout
-        for row in found.table:
+    cards_by_number: dict[str, tuple[int, Card]] = {}
+    with open_table(BytesIO(content), _LAYOUTS, _LIMITS) as opened:
+        layout = opened.table.layout
+        for row in opened.table:
             try:
-                card = _card(row, layout, calendar)
-                line, first = seen.setdefault(plain_number(card.number), (row.line, card))
-                if (first.date_of_birth, first.valid_until) != (card.date_of_birth, card.valid_until):
+                card = _parse_card(row, layout, calendar)
+                line, first_card = cards_by_number.setdefault(plain_number(card.number), (row.line, card))
+                if (first_card.date_of_birth, first_card.valid_until) != (card.date_of_birth, card.valid_until):
                     raise fault(row.line, layout.columns[0], f"is in line {line} too, with other values. Keep one")
             except Invalid as error:
                 errors.append(error)
             if len(errors) == _ERRORS_MAX:
                 break
-            if len(seen) > _CARDS_MAX:
+            if len(cards_by_number) > _CARDS_MAX:
                 raise Invalid(f"The file has more than {_CARDS_MAX:,} cards. Split it.")
     if errors:
         raise all_faults(errors)
-    if not seen:
+    if not cards_by_number:
         raise Invalid("The file has a header, but no cards.")
-    return CardFile(tuple(card for _, card in seen.values()), (*found.table.unknown, *found.left_out))
+    return CardFile(tuple(card for _, card in cards_by_number.values()), (*opened.table.unknown, *opened.left_out))
 
 
-def _card(row: Row, layout: Layout, calendar: Calendar) -> Card:
+def _parse_card(row: Row, layout: Layout, calendar: Calendar) -> Card:
     if not row.is_whole:
         raise fault(row.line, "columns", "the row is cut off, or has more or fewer columns than the header")
 
-    def cell(place: int, read: Callable[[str], T]) -> T:
+    def read_cell(index: int, read: Callable[[str], T]) -> T:
         try:
-            return read(row.cells[place])
+            return read(row.cells[index])
         except ValueError as error:
-            raise fault(row.line, layout.columns[place], str(error) if row.cells[place] else "is empty") from None
+            raise fault(row.line, layout.columns[index], str(error) if row.cells[index] else "is empty") from None
 
-    number, born_on, valid_until = cell(0, _number), cell(1, calendar.date_of), cell(2, calendar.date_of)
+    number, born_on, valid_until = (
+        read_cell(0, _parse_card_number),
+        read_cell(1, calendar.date_of),
+        read_cell(2, calendar.date_of),
+    )
     if born_on > min(calendar.today, valid_until):
         raise fault(
             row.line, layout.columns[1], "is after today or the card's last day. Check that no columns are swapped"
         )
-    if any(cell(place, _has_ended) for place in range(len(layout.required), len(layout.columns))):
+    status_indexes = range(len(layout.required), len(layout.columns))
+    if any(read_cell(index, _has_ended) for index in status_indexes):
         valid_until = min(valid_until, calendar.today - timedelta(days=1))
     return Card(number=number, date_of_birth=born_on, valid_until=valid_until)
 
 
-def _number(text: str) -> str:
+def _parse_card_number(text: str) -> str:
     try:
-        return _NUMBER.validate_python(identifier(text))
+        return _CARD_NUMBER.validate_python(identifier(text))
     except ValidationError:
         raise ValueError("must have up to 40 letters, digits, spaces or dashes") from None
 
 
 def _has_ended(status: str) -> bool:
-    if status.casefold() not in ("", *_VALID, *_ENDED):
-        raise ValueError(f"must be one of {', '.join((*_VALID, *_ENDED))}")
-    return status.casefold() in _ENDED
+    if status.casefold() not in ("", *_VALID_STATUSES, *_ENDED_STATUSES):
+        raise ValueError(f"must be one of {', '.join((*_VALID_STATUSES, *_ENDED_STATUSES))}")
+    return status.casefold() in _ENDED_STATUSES

@@ -1,4 +1,4 @@
-"""Turn the text of one cell into a value of JSON, and back. An error never contains the text."""
+"""Convert the text of a spreadsheet cell to a JSON value, and back. Errors never quote the cell, which may be personal data."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from messages.values.typed import read_date
 _ROUNDED: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\t\r\n]+")
 _TIME: Final = re.compile(
-    r"[ T](\d{1,2})[:.](\d\d)(?:[:.](\d\d)(?:[.:,](?P<fraction>\d+))?)? ?(?P<half>[AP]M)?"
+    r"[ T](\d{1,2})[:.](\d\d)(?:[:.](\d\d)(?:[.:,](?P<fraction>\d+))?)? ?(?P<am_pm>[AP]M)?"
     r"(?: ?(?P<zone>Z|UTC|[-+]\d\d(?::?\d\d)?))?$",
     re.IGNORECASE,
 )
@@ -28,7 +28,7 @@ ROUNDED: Final = "was rounded by a spreadsheet, so digits are lost: format the c
 
 
 def text_of(value: object) -> str:
-    """Return the cell for a value, in the form that is read without a map."""
+    """Return the text of a cell for a value, in the standard form that an import reads without a column map."""
     match value:
         case None:
             return ""
@@ -64,7 +64,7 @@ def whole_number(text: str) -> int:
 
 
 def yes_or_no(text: str) -> bool:
-    """Return the truth of the usual words."""
+    """Parse a common word for true or false."""
     word = text.casefold()
     if word not in ("true", "yes", "y", "t", "1", "false", "no", "n", "f", "0"):
         raise ValueError("must be true or false")
@@ -83,12 +83,12 @@ def has_day_first(text: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Calendar:
-    """How a file writes days and moments. ISO 8601 is always read, because workbooks and exports have it.
+    """Parses the dates and timestamps of one file. ISO 8601 is always accepted, because workbooks and exports use it.
 
     Args:
-        day_format: as for ``strptime``. Without it, the month comes first.
-        zone: the time zone of moments that name none.
-        today: decides the century of a year of two digits.
+        day_format: a format for ``strptime``. Without one, the month comes first.
+        zone: the time zone of timestamps that do not state one.
+        today: determines the century of a two-digit year.
     """
 
     day_format: str = ""
@@ -96,12 +96,12 @@ class Calendar:
     today: date = field(default_factory=lambda: datetime.now(UTC).date())
 
     def date_of(self, text: str) -> date:
-        """Return a day. A year of two digits is the one nearest to today, because an expiry lies ahead."""
-        return self._date_of(text, None)
+        """Parse a date. A two-digit year is the one nearest to today, because an expiration date can be in the future."""
+        return self._read_date(text, None)
 
     def birth_date_of(self, text: str) -> date:
-        """Return a day. A year of two digits never puts it in the future."""
-        return self._date_of(text, self.today)
+        """Parse a date of birth. A two-digit year is never read as a future date."""
+        return self._read_date(text, self.today)
 
     def birth_day(self, text: str) -> str:
         """Return a date of birth in ISO 8601."""
@@ -112,32 +112,35 @@ class Calendar:
         return self.date_of(text).isoformat()
 
     def moment(self, text: str) -> str:
-        """Return a moment in ISO 8601. A day alone means its beginning."""
-        clock = _TIME.search(text)
+        """Return a timestamp in ISO 8601 and UTC. A date without a time means midnight."""
+        time_match = _TIME.search(text)
         try:
-            if clock is None and ":" in text:
-                given = datetime.fromisoformat(text)
+            if time_match is None and ":" in text:
+                parsed = datetime.fromisoformat(text)
             else:
-                given = datetime.combine(self._written_day(text, clock, None), _time(clock))
-            return (given if given.tzinfo else given.replace(tzinfo=self.zone)).astimezone(UTC).isoformat()
+                parsed = datetime.combine(self._read_date_portion(text, time_match, None), _parse_time(time_match))
+            if not parsed.tzinfo:
+                parsed = parsed.replace(tzinfo=self.zone)
+            return parsed.astimezone(UTC).isoformat()
         except (ValueError, OverflowError):
             raise ValueError("must be a day with or without a time, like 2026-01-31 14:30") from None
 
-    def _date_of(self, text: str, latest: date | None) -> date:
-        clock = _TIME.search(text)
-        day = self._written_day(text, clock, latest)
-        if clock is None or not clock["zone"]:
+    def _read_date(self, text: str, latest: date | None) -> date:
+        time_match = _TIME.search(text)
+        day = self._read_date_portion(text, time_match, latest)
+        if time_match is None or not time_match["zone"]:
             return day
         try:
-            moment = datetime.combine(day, _time(clock))
+            timestamp = datetime.combine(day, _parse_time(time_match))
             # Midnight in any zone is how a database writes a plain day.
-            return day if moment.time() == time() else moment.astimezone(self.zone).date()
+            return day if timestamp.time() == time() else timestamp.astimezone(self.zone).date()
         except (ValueError, OverflowError):
             raise ValueError("has a time that does not exist") from None
 
-    def _written_day(self, text: str, clock: re.Match[str] | None, latest: date | None) -> date:
-        text = text[: clock.start()].rstrip() if clock else text
-        day = _day(text, self.day_format)
+    def _read_date_portion(self, text: str, time_match: re.Match[str] | None, latest: date | None) -> date:
+        """Parse the text before the time. A two-digit year gets the latest century that is not after ``latest``."""
+        text = text[: time_match.start()].rstrip() if time_match else text
+        day = _parse_date(text, self.day_format)
         if "%y" not in self.day_format or _ISO_DAY.fullmatch(text):
             return day
         if latest is None and f"{day:%y%m%d}" == "991231":
@@ -148,7 +151,7 @@ class Calendar:
 
 
 @lru_cache(maxsize=4096)
-def _day(text: str, day_format: str) -> date:
+def _parse_date(text: str, day_format: str) -> date:
     if not day_format or _ISO_DAY.fullmatch(text):
         return read_date(text)
     try:
@@ -157,16 +160,16 @@ def _day(text: str, day_format: str) -> date:
         raise ValueError(f"must be a date in the date_format {day_format}, or like 1980-01-31") from None
 
 
-def _time(clock: re.Match[str] | None) -> time:
-    if clock is None:
+def _parse_time(time_match: re.Match[str] | None) -> time:
+    if time_match is None:
         return time()
-    hour = int(clock[1])
-    if clock["half"]:
+    hour = int(time_match[1])
+    if time_match["am_pm"]:
         if not 1 <= hour <= 12:
             raise ValueError
-        hour = hour % 12 + (12 if clock["half"].upper() == "PM" else 0)
-    given = time(hour, int(clock[2]), int(clock[3] or 0))
-    if not clock["zone"]:
-        return given
-    # Exports write a zone, and their moments must come back exactly.
-    return time.fromisoformat(f"{given}.{clock['fraction'] or 0}{clock['zone'].upper().replace('UTC', 'Z')}")
+        hour = hour % 12 + (12 if time_match["am_pm"].upper() == "PM" else 0)
+    parsed = time(hour, int(time_match[2]), int(time_match[3] or 0))
+    if not time_match["zone"]:
+        return parsed
+    # Exports write a zone, and their timestamps must round-trip exactly.
+    return time.fromisoformat(f"{parsed}.{time_match['fraction'] or 0}{time_match['zone'].upper().replace('UTC', 'Z')}")

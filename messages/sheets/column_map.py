@@ -1,4 +1,8 @@
-"""Read the file that says how a vendor names columns, writes days and calls roles."""
+"""Read a column map: the TOML file that says how another vendor's export names columns and writes dates and values.
+
+A ``Sheet`` defines our own columns for one importable table. A ``Layout`` tells the table reader which headers to look
+for.
+"""
 
 from __future__ import annotations
 
@@ -21,15 +25,15 @@ _ADVICE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class ColumnMap:
-    """A vendor's way to write a table. Each mapping is by our name of the column.
+    """How a vendor writes a table. Each mapping is keyed by our name for the column.
 
     Args:
-        date_format: as for ``strptime``.
-        columns: the vendor's name.
-        values: our word for each of the vendor's words, which are in lower case.
-        defaults: the text for an empty cell or a missing column.
-        empty: the words that mean an empty cell in every column. Case counts, because Null is a surname.
-        decimal_mark: a point or a comma. Without it, the file must show which it has.
+        date_format: a format for ``strptime``.
+        columns: the vendor's name for the column.
+        values: our value for each of the vendor's values, which are stored in lowercase.
+        defaults: the text to use for an empty cell or a missing column.
+        empty: the words that mean "empty" in every column. They are case-sensitive, because Null is a surname.
+        decimal_mark: a period or a comma. If it is not set, it is inferred from the file.
     """
 
     date_format: str = ""
@@ -49,31 +53,32 @@ class ColumnMap:
         A column that the map names is required, so that a wrong name does not pass for an empty column.
         """
         required = [
-            one
-            for one in sheet.columns
-            if one.name in self.columns or (one.is_required and one.name not in self.defaults)
+            column
+            for column in sheet.columns
+            if column.name in self.columns or (column.is_required and column.name not in self.defaults)
         ]
-        optional = [one for one in sheet.columns if one not in required]
+        optional = [column for column in sheet.columns if column not in required]
         # The vendor may use one of our names for something else, such as `state` for a place.
-        taken = {name.casefold() for name in self.columns.values()}
+        vendor_names = {name.casefold() for name in self.columns.values()}
         layout = Layout(
             f"a table of {sheet.name}",
-            tuple(self.name_of(one.name) for one in required),
-            tuple(f"{one.name} (not mapped)" if one.name in taken else one.name for one in optional),
+            tuple(self.name_of(column.name) for column in required),
+            tuple(f"{column.name} (not mapped)" if column.name in vendor_names else column.name for column in optional),
             advice=_ADVICE,
         )
         return layout, (*required, *optional)
 
     def translated(self, columns: Sequence[Column], cells: Sequence[str]) -> list[str]:
-        """Return the cells of a row in our words."""
+        """Return a row's cells with formula escaping removed, the vendor's values translated, and defaults applied."""
         texts = [unescaped(cell) for cell in cells] if "'" in "".join(cells) else list(cells)
-        if not self.values and not self.defaults:
+        if not self.values and not self.defaults:  # The common case, kept fast.
             return ["" if text in self.empty else text for text in texts] if self.empty else texts
-        return [
-            self.values.get(column.name, {}).get(text.casefold(), "" if text in self.empty else text)
-            or self.defaults.get(column.name, "")
-            for column, text in zip(columns, texts, strict=True)
-        ]
+        translated = []
+        for column, text in zip(columns, texts, strict=True):
+            untranslated = "" if text in self.empty else text
+            value = self.values.get(column.name, {}).get(text.casefold(), untranslated)
+            translated.append(value or self.defaults.get(column.name, ""))
+        return translated
 
 
 def column_map_of(document: Mapping[str, Any], sheet: Sheet) -> ColumnMap:
@@ -85,24 +90,27 @@ def column_map_of(document: Mapping[str, Any], sheet: Sheet) -> ColumnMap:
     if unknown := [key for key in document if key not in _KEYS]:
         raise Invalid(f"{unknown[0]} is not known. The keys are {', '.join(_KEYS)}.")
     values: dict[str, dict[str, str]] = {}
-    for (*column, word), ours in _texts(document, "values"):
-        values.setdefault(_column(column or [word], sheet, "values"), {})[word.strip().casefold()] = ours
-        if not column:
+    for (*column_path, word), our_value in _walk_strings(document, "values"):
+        column = _resolve_column(column_path or [word], sheet, "values")
+        values.setdefault(column, {})[word.strip().casefold()] = our_value
+        if not column_path:
             raise Invalid(f'values.{word} must be a table, such as [values.role] with MD = "Physician (MD/DO)".')
     return ColumnMap(
-        _date_format(document.get("date_format", ""), two_digit_years=document.get("two_digit_years", False)),
-        {_column(path, sheet, "columns"): name for path, name in _texts(document, "columns")},
-        values,
-        {_column(path, sheet, "defaults"): text for path, text in _texts(document, "defaults")},
-        _empty_words(document.get("empty", [])),
-        _decimal_mark(document.get("decimal_mark", "")),
+        date_format=_parse_date_format(
+            document.get("date_format", ""), two_digit_years=document.get("two_digit_years", False)
+        ),
+        columns={_resolve_column(path, sheet, "columns"): name for path, name in _walk_strings(document, "columns")},
+        values=values,
+        defaults={_resolve_column(path, sheet, "defaults"): text for path, text in _walk_strings(document, "defaults")},
+        empty=_parse_empty_words(document.get("empty", [])),
+        decimal_mark=_parse_decimal_mark(document.get("decimal_mark", "")),
     )
 
 
-def _texts(document: Mapping[str, Any], key: str) -> Iterator[tuple[Sequence[str], str]]:
-    """Yield each text in a table with its keys. TOML makes ``patient.zip`` a table in a table."""
+def _walk_strings(document: Mapping[str, Any], key: str) -> Iterator[tuple[Sequence[str], str]]:
+    """Yield the key path and value of each string in a TOML table. TOML reads ``patient.zip`` as a nested table."""
     tables: list[tuple[tuple[str, ...], Any]] = [((key,), document.get(key, {}))]
-    for path, table in tables:
+    for path, table in tables:  # Nested tables are appended during the loop.
         if not isinstance(table, dict):
             raise Invalid(f"{'.'.join(path)} must be {'a text in quotation marks' if path[1:] else 'a table'}.")
         for name, value in table.items():
@@ -112,27 +120,27 @@ def _texts(document: Mapping[str, Any], key: str) -> Iterator[tuple[Sequence[str
                 tables.append(((*path, name), value))
 
 
-def _column(path: Sequence[str], sheet: Sheet, key: str) -> str:
+def _resolve_column(path: Sequence[str], sheet: Sheet, key: str) -> str:
     if (name := ".".join(path)) not in sheet.header:
         raise Invalid(f"[{key}] names {name}, which is no column of {sheet.name}. They are: {', '.join(sheet.header)}.")
     return name
 
 
-def _empty_words(given: Any) -> frozenset[str]:
-    words = [given] if isinstance(given, str) else given
+def _parse_empty_words(setting: Any) -> frozenset[str]:
+    words = [setting] if isinstance(setting, str) else setting
     if not isinstance(words, list) or not all(isinstance(word, str) for word in words):
         raise Invalid('empty must be a list of texts, such as ["NULL", "N/A"].')
     return frozenset(word.strip() for word in words)
 
 
-def _decimal_mark(mark: Any) -> str:
+def _parse_decimal_mark(mark: Any) -> str:
     if mark not in ("", ".", ","):
         raise Invalid('decimal_mark must be "." or ",".')
     return str(mark)
 
 
-def _date_format(text: Any, *, two_digit_years: Any) -> str:
-    """Return the format if it gives back a day. With a year of two digits, strptime gives back only one after 1968."""
+def _parse_date_format(text: Any, *, two_digit_years: Any) -> str:
+    """Return the format if a test date survives a round trip. With ``%y``, only dates after 1968 do."""
     if not isinstance(two_digit_years, bool):
         raise Invalid("two_digit_years must be true or false.")
     day = datetime(1990 if two_digit_years else 1950, 11, 23, tzinfo=UTC)

@@ -1,4 +1,4 @@
-"""Say why an import has left out a cell (rule 130)."""
+"""Explain why an import accepted a row without one of its cells (rule 130)."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from messages.import_ import LenientRow
 
 
 def left_out_of(row: object) -> list[FieldFault]:
-    """Return what was wrong with each cell that a row was read without."""
+    """Return the validation error of each invalid cell that was dropped from the row."""
     errors = row.left_out if isinstance(row, LenientRow) else {}
     return [FieldFault(name, "not_valid", fault_of(error, None).text) for name, error in errors.items()]
 

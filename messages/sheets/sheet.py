@@ -1,4 +1,8 @@
-"""Derive the columns of a spreadsheet from the model of its rows. A part of a row gives columns like ``patient.zip``."""
+"""Derive the columns of an import or export spreadsheet from the pydantic model of its rows, and read such rows.
+
+A nested model becomes dotted columns, such as ``patient.zip``. A ``FieldFault`` is a validation error or warning for one
+cell. A ``LenientRow`` is a model that drops certain invalid cells with a warning, instead of rejecting the row.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +26,12 @@ from messages.sheets.cells import Calendar
 from messages.sheets.left_out import left_out_of, left_out_warning
 
 Reader = Callable[[str], object]
-"""Turns the text of a cell that is not empty into a value of JSON. It raises ``ValueError`` with a text without the value."""
+"""Converts the text of a nonempty cell to a JSON value. It raises ``ValueError``, without quoting the text."""
 
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """One column. ``path`` leads to its field in the row's model; a number in it is the place in a list."""
+    """One column. ``path`` leads to its field in the row's model, and a number in the path is a list index."""
 
     name: str
     path: tuple[str | int, ...]
@@ -36,7 +40,7 @@ class Column:
 
     @property
     def has_dates(self) -> bool:
-        """Return whether its cells are days or moments."""
+        """Return whether its cells are dates or timestamps."""
         return self.type in (date, datetime, AwareDatetime)
 
 
@@ -45,13 +49,13 @@ class Sheet:
     """One table of an import or export.
 
     Args:
-        name: the word on the command line.
-        batch: the message that carries its rows.
-        readers: the columns that are not read by their type alone.
-        first: the columns that an export has first.
-        repeats: for each field that is a list of parts, how many get columns: ``drugs.0.ndc``, ``drugs.1.ndc``.
+        name: the table's name on the command line.
+        batch: the type of the message that carries its rows.
+        readers: custom parsers, for the columns that their type alone does not describe.
+        first: the columns that come first in an export.
+        repeats: for each list of nested models, how many items get columns: ``drugs.0.ndc``, ``drugs.1.ndc``.
         expected: the columns that a file must have, although their cells may be empty.
-        split: takes apart the cells of a row that have several values, and returns warnings for what it drops.
+        split: splits the cells that hold several values, in place, and returns warnings for what it drops.
     """
 
     name: str
@@ -71,8 +75,8 @@ class Sheet:
     @cached_property
     def columns(self) -> tuple[Column, ...]:
         """Return all columns, in the order of an export."""
-        found = {column.name: column for column in self._columns_of(self.row, (), is_required=True)}
-        return tuple(found[name] for name in dict.fromkeys((*self.first, *found)))
+        columns_by_name = {column.name: column for column in self._derive_columns(self.row, (), is_required=True)}
+        return tuple(columns_by_name[name] for name in dict.fromkeys((*self.first, *columns_by_name)))
 
     @property
     def header(self) -> list[str]:
@@ -81,21 +85,23 @@ class Sheet:
 
     def cells_of(self, row: BaseModel) -> list[str]:
         """Return a row as an export writes it, in the order of ``header``. No cell is a formula."""
-        return [escaped(cells.text_of(_value_at(row, column.path))) for column in self.columns]
+        return [escaped(cells.text_of(_get_by_path(row, column.path))) for column in self.columns]
 
-    def _columns_of(
+    def _derive_columns(
         self, model: type[BaseModel], path: tuple[str | int, ...], *, is_required: bool
     ) -> Iterator[Column]:
         for name, info in model.model_fields.items():
-            here, kind = (*path, name), _bare(info.annotation)
-            title, is_needed = ".".join(map(str, here)), is_required and info.is_required()
-            if _is_part(kind):
-                yield from self._columns_of(kind, here, is_required=is_needed)
-            elif get_origin(kind) is tuple and _is_part(part := _bare(get_args(kind)[0])):
-                for place in range(self.repeats.get(title, 0)):
-                    yield from self._columns_of(part, (*here, place), is_required=is_needed and place == 0)
+            field_path, field_type = (*path, name), _unwrap_type(info.annotation)
+            column_name, is_needed = ".".join(map(str, field_path)), is_required and info.is_required()
+            if _is_model(field_type):
+                yield from self._derive_columns(field_type, field_path, is_required=is_needed)
+            elif get_origin(field_type) is tuple and _is_model(item_type := _unwrap_type(get_args(field_type)[0])):
+                for index in range(self.repeats.get(column_name, 0)):
+                    yield from self._derive_columns(
+                        item_type, (*field_path, index), is_required=is_needed and index == 0
+                    )
             else:
-                yield Column(title, here, kind, is_needed or title in self.expected)
+                yield Column(column_name, field_path, field_type, is_needed or column_name in self.expected)
 
 
 class RowReader:
@@ -103,96 +109,117 @@ class RowReader:
 
     def __init__(self, sheet: Sheet, columns: Sequence[Column], calendar: Calendar) -> None:
         self._sheet = sheet
-        self._columns = [(one, sheet.readers.get(one.name) or _reader_of(one, calendar)) for one in columns]
+        self._columns = [
+            (column, sheet.readers.get(column.name) or _choose_reader(column, calendar)) for column in columns
+        ]
 
     def read(self, texts: Sequence[str]) -> BaseModel:
         """Return the row without its warnings."""
         return self.read_with_warnings(texts)[0]
 
     def read_with_warnings(self, texts: Sequence[str]) -> tuple[BaseModel, list[FieldFault]]:
-        """Return the row, and a warning for each cell that was left out.
+        """Return the row, and a warning for each cell that was dropped.
 
         Raises:
-            Invalid: its ``faults`` name the columns, and no value.
+            Invalid: its ``faults`` name the columns, but never a value.
         """
+        document, cell_faults = self._parse_cells(texts)
+        dropped = [fault for fault in cell_faults if self._can_drop_cell(fault, document)]
+        faults = [fault for fault in cell_faults if fault not in dropped]
+        warnings = list(self._sheet.split(document))
+        body = to_json(_convert_indexes_to_lists(document) if self._sheet.repeats else document)
+        try:
+            row = self._sheet.row.model_validate_json(body)
+        except ValidationError:
+            # An unparsable cell is also missing from the document. Skip the errors that merely follow from that.
+            reported_fields = {fault.field for fault in faults}
+            for fault in self._describe_errors(body):
+                is_about_whole_row = not fault.field
+                if fault.field not in reported_fields and not (is_about_whole_row and reported_fields):
+                    faults.append(fault)
+        if faults:
+            raise Invalid("The row does not fit.", faults=tuple(faults))
+        dropped += left_out_of(row)  # The cells that the model itself dropped.
+        return row, [*warnings, *map(left_out_warning, dropped)]
+
+    def _parse_cells(self, texts: Sequence[str]) -> tuple[dict[Any, Any], list[FieldFault]]:
+        """Return the row as nested dictionaries, and an error for each cell that could not be parsed."""
         document: dict[Any, Any] = {}
         faults = []
         for (column, read), text in zip(self._columns, texts, strict=True):
             if not text:
                 continue
-            part = document
+            parent = document
             for step in column.path[:-1]:
-                part = part.setdefault(step, {})
+                parent = parent.setdefault(step, {})
             try:
-                part[column.path[-1]] = read(text)
+                parent[column.path[-1]] = read(text)
             except ValueError as error:
                 faults.append(FieldFault(column.name, "not_valid", str(error)))
-        left_out = [fault for fault in faults if self._can_lack(fault, document)]
-        faults = [fault for fault in faults if fault not in left_out]
-        warnings = list(self._sheet.split(document))
-        body = to_json(_with_lists(document) if self._sheet.repeats else document)
-        try:
-            row = self._sheet.row.model_validate_json(body)
-        except ValidationError:
-            named = {fault.field for fault in faults}
-            faults += [one for one in self._faults_of(body) if one.field not in named and (one.field or not named)]
-        if faults:
-            raise Invalid("The row does not fit.", faults=tuple(faults))
-        return row, [*warnings, *map(left_out_warning, (*left_out, *left_out_of(row)))]
+        return document, faults
 
-    def _can_lack(self, fault: FieldFault, document: Mapping[str, Any]) -> bool:
-        """Return whether a row is taken without a cell. Lost digits refuse it, because the earlier system still has them."""
+    def _can_drop_cell(self, fault: FieldFault, document: Mapping[str, Any]) -> bool:
+        """Return whether the row is accepted without this cell.
+
+        A cell that a spreadsheet has damaged is never dropped, because the previous system still has the right value.
+        """
         model = self._sheet.row
         is_damaged = fault.text in (cells.LOST_ZEROS, cells.ROUNDED)
         return (
             not is_damaged and issubclass(model, LenientRow) and model.can_lack(fault.field.partition(".")[0], document)
         )
 
-    def _faults_of(self, body: bytes) -> list[FieldFault]:
-        """Return the faults in the words that the workers would use."""
+    def _describe_errors(self, body: bytes) -> list[FieldFault]:
+        """Return the row's errors as a worker would word them, by decoding a batch that holds only this row."""
         try:
-            decode(Envelope("row", self._sheet.batch.kind, "", b'{"rows":[%s]}' % body), Limits(2 * len(body) + 100))
+            envelope = Envelope(message_id="row", kind=self._sheet.batch.kind, sender="", body=b'{"rows":[%s]}' % body)
+            decode(envelope, Limits(json_bytes_max=2 * len(body) + 100))
         except Invalid as error:
             return [
-                FieldFault(one.field.removeprefix("rows.0").lstrip("."), one.code, one.text) for one in error.faults
+                FieldFault(fault.field.removeprefix("rows.0").lstrip("."), fault.code, fault.text)
+                for fault in error.faults
             ]
         raise AssertionError("A batch has accepted a row that its model refuses.")
 
 
-def _reader_of(column: Column, calendar: Calendar) -> Reader:
+def _choose_reader(column: Column, calendar: Calendar) -> Reader:
     if column.name.endswith("date_of_birth"):
         return calendar.birth_day
-    kind = column.type
-    if get_origin(kind) is Literal and all(isinstance(word, str) for word in get_args(kind)):
-        words = {word.casefold(): word for word in get_args(kind)}
+    column_type = column.type
+    if get_origin(column_type) is Literal and all(isinstance(word, str) for word in get_args(column_type)):
+        words = {word.casefold(): word for word in get_args(column_type)}
         return lambda text: words.get(text.casefold().replace(" ", "_"), text)
     by_type: dict[Any, Reader] = {
-        date: calendar.day, datetime: calendar.moment, AwareDatetime: calendar.moment, int: cells.whole_number,
-        bool: cells.yes_or_no, tuple: cells.entries,
-    }  # fmt: skip
-    return by_type.get(get_origin(kind) or kind, cells.plain)
+        date: calendar.day,
+        datetime: calendar.moment,
+        AwareDatetime: calendar.moment,
+        int: cells.whole_number,
+        bool: cells.yes_or_no,
+        tuple: cells.entries,
+    }
+    return by_type.get(get_origin(column_type) or column_type, cells.plain)
 
 
-def _bare(annotation: Any) -> Any:
+def _unwrap_type(annotation: Any) -> Any:
     """Return a type without its constraints and without None."""
     if get_origin(annotation) in (Annotated, Union, UnionType):
-        return _bare(next(one for one in get_args(annotation) if one is not NoneType))
+        return _unwrap_type(next(argument for argument in get_args(annotation) if argument is not NoneType))
     return annotation
 
 
-def _is_part(kind: Any) -> bool:
+def _is_model(kind: Any) -> bool:
     return get_origin(kind) is None and isinstance(kind, type) and issubclass(kind, BaseModel)
 
 
-def _with_lists(value: Any) -> Any:
+def _convert_indexes_to_lists(value: Any) -> Any:
     if not isinstance(value, dict):
         return value
     if value and all(isinstance(key, int) for key in value):
-        return [_with_lists(value[place]) for place in sorted(value)]
-    return {key: _with_lists(part) for key, part in value.items()}
+        return [_convert_indexes_to_lists(value[index]) for index in sorted(value)]
+    return {key: _convert_indexes_to_lists(child) for key, child in value.items()}
 
 
-def _value_at(value: Any, path: Sequence[str | int]) -> object:
+def _get_by_path(value: Any, path: Sequence[str | int]) -> object:
     for step in path:
         if value is None or (isinstance(step, int) and step >= len(value)):
             return None

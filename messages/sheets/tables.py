@@ -1,4 +1,7 @@
-"""The tables of a switch, in the order in which they are imported."""
+"""Define the tables that are imported from the previous system at cutover, in the order of their import.
+
+Each ``Sheet`` names the message that carries its rows, and the parsers of the columns that need special handling.
+"""
 
 from __future__ import annotations
 
@@ -28,66 +31,69 @@ _BETWEEN_DEA_NUMBERS: Final = re.compile(
 
 
 def ncpdp(text: str) -> str:
-    """Return an NCPDP provider id. Connecticut's begin with 07."""
+    """Return a pharmacy's NCPDP number, unless it has lost its leading zeros. Connecticut's begin with 07."""
     if is_digits(plain(text)) and len(text) < NCPDP_LENGTH:
         raise ValueError(LOST_ZEROS)
     return text
 
 
 def zip_code(text: str) -> str:
-    """Return a ZIP code. Those of New England begin with 0."""
+    """Return a ZIP code, unless it has lost its leading zeros. New England's begin with 0."""
     if re.fullmatch(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}", plain(text)):
         raise ValueError(LOST_ZEROS)
     return text
 
 
 def gender(text: str) -> str:
-    """Return the code of a sex, also for its word."""
+    """Return the ASAP code for a sex that is given as a code or a word."""
     return sex_code(text).upper()
 
 
 def species(text: str) -> str:
-    """Return the code of a species, also for its word. Without a species, the patient is a person."""
+    """Return the ASAP code for a species that is given as a code or a word. The default is 01 (human)."""
     if (code := species_code(text)) is None:
         raise ValueError(UNKNOWN_SPECIES)
     return code or "01"
 
 
-def _license_status(text: str) -> str:
+def _parse_license_status(text: str) -> str:
     """Return a status. A registration in renewal is valid until its date, as any other (rule 21)."""
     return "active" if plain_number(text) in ("ACTIVEINRENEWAL", "INRENEWAL") else text.casefold()
 
 
-def _valid_among(texts: Iterable[str], kind: TypeAdapter[str]) -> Iterator[str]:
+def _filter_valid(texts: Iterable[str], adapter: TypeAdapter[str]) -> Iterator[str]:
     for text in texts:
         with suppress(ValueError):
-            yield kind.validate_python(text)
+            yield adapter.validate_python(text)
 
 
-def _first_address(cells: dict[str, Any]) -> Iterator[FieldFault]:
+def _keep_first_email(cells: dict[str, Any]) -> Iterator[FieldFault]:
+    """Reduce the contact's email cell to its first valid address, and yield a warning if that changes it."""
     cell = cells.get("contact_email", "")
     # A single address is never cut, because the rest of "main street@example.org" is somebody else's.
     texts = _BETWEEN_ADDRESSES.split(cell) if cell.count("@") > 1 else re.split("[;,<>]", cell)
-    if (address := next(_valid_among(texts, _EMAIL), cell)) != cell:
+    address = next(_filter_valid(texts, _EMAIL), cell)
+    if address != cell:
         cells["contact_email"] = address
         yield FieldFault("contact_email", "understood", "has more than an address. Only the first address was taken")
 
 
-def _dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
+def _split_dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
+    """Move all but the first DEA number of a cell to the additional numbers. Yield a warning if any is invalid."""
     texts = [text for text in _BETWEEN_DEA_NUMBERS.split(cells.get("dea_number", "")) if text.strip()]
-    if len(texts) > 1 and (numbers := list(_valid_among(texts, _DEA))):
+    if len(texts) > 1 and (numbers := list(_filter_valid(texts, _DEA))):
         cells["dea_number"], *further = dict.fromkeys([*numbers, *cells.get("further_dea_numbers", ())])
         cells["further_dea_numbers"] = further
         if len(numbers) < len(texts):
             yield FieldFault("dea_number", "understood", "has more than valid DEA numbers. Only these were taken")
 
 
-DISPENSERS: Final = Sheet("dispensers", ImportDispensers, {"ncpdp": ncpdp, "npi": identifier}, split=_first_address)
+DISPENSERS: Final = Sheet("dispensers", ImportDispensers, {"ncpdp": ncpdp, "npi": identifier}, split=_keep_first_email)
 LICENSES: Final = Sheet(
     "licenses",
     ImportLicenses,
-    # Not even an NPI that a spreadsheet has rounded may refuse a revocation.
-    {"csp_number": identifier, "status": _license_status, "npi": str},
+    # Not even an NPI that a spreadsheet has rounded may block a revocation, so the NPI is not checked here.
+    {"csp_number": identifier, "status": _parse_license_status, "npi": str},
     expected=("name",),
 )
 ACCOUNTS: Final = Sheet(
@@ -95,7 +101,7 @@ ACCOUNTS: Final = Sheet(
     ImportAccounts,
     {"ncpdp": ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), identifier),
     first=("account_id", "email", "role", "state", "approved_on"),
-    split=_dea_numbers,
+    split=_split_dea_numbers,
 )
 DELEGATES: Final = Sheet("delegates", ImportDelegates)
 REVIEWS: Final = Sheet(

@@ -1,7 +1,8 @@
-"""Tell the name of an animal from what software writes into that field for a person.
+"""Distinguish a real animal name from the filler, such as "N/A", that software writes into that field for a human patient.
 
-Names cannot be listed, and neither can fillers. So a filler is known by its shape, or by any one word that says "nothing" or
-"a person". A doubtful word belongs here: an animal's fill in its owner's history is seen, but a hidden fill is not.
+Neither names nor fillers can be listed completely. A filler is therefore recognized by its form, or by any word that
+means "nothing" or "a person". When in doubt, treat a word as filler: a prescriber will notice an animal's fill in its
+owner's history, but cannot notice a person's fill that is missing.
 """
 
 from __future__ import annotations
@@ -36,20 +37,24 @@ _NO_NAMES: Final = frozenset(
 
 
 def is_animal_name(text: str, own_names: Iterable[str] = ()) -> bool:
-    """Return whether the text names an animal. ``own_names`` are those of the record's person, which some programs repeat."""
-    words = _name_in(text)
+    """Return whether the text names an animal. ``own_names`` are the person's names, which some software repeats here."""
+    words = _extract_name_words(text)
     if not words:
         return False
-    own = [word for name in own_names for word in _words(name)]
-    if whole := {word for word in words if len(word) > 1}:
-        return not whole <= {*own, "".join(own[:2]), "".join(own[1::-1])}
-    return not set(words) <= {word[0] for word in own}
+    person_words = [word for name in own_names for word in _split_words(name)]
+    full_words = {word for word in words if len(word) > 1}
+    if full_words:
+        first_two = person_words[:2]  # They may be run together in either order, as in "DoeJane".
+        person_variants = {*person_words, "".join(first_two), "".join(reversed(first_two))}
+        return not full_words <= person_variants
+    initials = {word[0] for word in person_words}
+    return not set(words) <= initials
 
 
 @lru_cache(maxsize=4096)  # an extract has the same filler in most rows
-def _name_in(text: str) -> tuple[str, ...]:
+def _extract_name_words(text: str) -> tuple[str, ...]:
     """Return the words of a name. A filler has none."""
-    words = _words(text)
+    words = _split_words(text)
     letters = "".join(words)
     is_filler = (
         not _BEGINS_AS_NAME.match(text)
@@ -61,7 +66,7 @@ def _name_in(text: str) -> tuple[str, ...]:
     return () if is_filler else words
 
 
-def _words(text: str) -> tuple[str, ...]:
+def _split_words(text: str) -> tuple[str, ...]:
     if not text.isascii():
         text = "".join(letter for letter in unicodedata.normalize("NFKD", text) if not unicodedata.combining(letter))
     return tuple(_WORD.findall(text.casefold()))

@@ -1,4 +1,4 @@
-"""Give a text field a pattern for programs and an example for people."""
+"""Give a string field a pattern for validation and schemas, and an example for error messages."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from pydantic_core import CoreSchema, core_schema
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """Require a pattern. Schemas show ``pattern``, and errors show ``advice``, which ends a sentence about the field.
+    """An annotation that requires a pattern. Schemas show ``pattern``, and errors show the field's name and then ``advice``.
 
-    With ``tolerated``, that wider pattern is checked instead. The text then stays as it was sent, and its handler folds it.
+    If ``tolerated`` is set, that wider pattern is enforced instead. The value is kept as it was sent, and its handler
+    normalizes it.
     """
 
     pattern: str

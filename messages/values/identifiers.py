@@ -1,4 +1,8 @@
-"""Check the format of DEA, NPI, NCPDP and NDC numbers. Whether a number was really issued is not checked."""
+"""Validate the format of identifiers. Whether a number was actually issued is not checked.
+
+A DEA number identifies a prescriber or pharmacy that may handle controlled substances. An NPI (National Provider
+Identifier) identifies a health care provider, an NCPDP number a pharmacy, and an NDC (National Drug Code) a drug package.
+"""
 
 from __future__ import annotations
 
@@ -31,12 +35,12 @@ def dea_is_valid(text: str) -> bool:
         return False
     if not (text.isascii() and text[0].isalpha() and text[1].isalnum()):
         return False
-    return _weighted_check(text[2:])
+    return _has_valid_dea_check_digit(text[2:])
 
 
 def ncpdp_is_valid(text: str) -> bool:
-    """Return whether an NCPDP provider id has seven digits and the right check digit. It is computed as in DEA numbers."""
-    return len(text) == NCPDP_LENGTH and is_digits(text) and _weighted_check(text)
+    """Return whether an NCPDP provider ID has seven digits and the right check digit. It is computed as in DEA numbers."""
+    return len(text) == NCPDP_LENGTH and is_digits(text) and _has_valid_dea_check_digit(text)
 
 
 def prescribing_number(dea: str, suffix: str) -> str:
@@ -53,7 +57,7 @@ def prescribing_number(dea: str, suffix: str) -> str:
 
 def npi_is_valid(text: str) -> bool:
     """Return whether an NPI has ten digits and the right check digit (Luhn with the prefix 80840)."""
-    return len(text) == NPI_LENGTH and is_digits(text) and _luhn_npi(text)
+    return len(text) == NPI_LENGTH and is_digits(text) and _has_valid_npi_check_digit(text)
 
 
 def normalise_ndc(text: str, digits: int = NDC_DIGITS) -> str | None:
@@ -73,17 +77,17 @@ def normalise_ndc(text: str, digits: int = NDC_DIGITS) -> str | None:
         return None
     if any(len(group) > width for group, width in zip(groups, widths, strict=True)):
         return None
-    short = sum(widths) - sum(len(group) for group in groups)
-    if short > digits - 10:  # the shortest label form has ten digits
+    missing_digits = sum(widths) - sum(len(group) for group in groups)
+    if missing_digits > digits - 10:  # the shortest label form has ten digits
         return None
     return "".join(group.zfill(width) for group, width in zip(groups, widths, strict=True))
 
 
-def _weighted_check(seven_digits: str) -> bool:
+def _has_valid_dea_check_digit(seven_digits: str) -> bool:
     d1, d2, d3, d4, d5, d6, check = map(int, seven_digits)
     return (d1 + d3 + d5 + 2 * (d2 + d4 + d6)) % 10 == check
 
 
-def _luhn_npi(npi: str) -> bool:
+def _has_valid_npi_check_digit(npi: str) -> bool:
     doubled = npi[0::2].translate(_DOUBLED)
     return (_NPI_PREFIX_SUM + sum(map(int, npi[1::2] + doubled))) % 10 == 0

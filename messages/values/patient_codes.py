@@ -1,4 +1,4 @@
-"""Read the words that other systems write for a patient's species and sex, and return the codes of ASAP."""
+"""Translate other systems' words for a patient's species and sex into the codes of ASAP, the pharmacies' file format."""
 
 from __future__ import annotations
 
@@ -55,5 +55,5 @@ def species_code(text: str) -> str | None:
 
 
 def sex_code(text: str) -> str:
-    """Return the code for a usual word. Any other text stays, for the checks to judge."""
+    """Return the code for a common word. Any other text is returned unchanged, to be validated later."""
     return _SEXES.get(text.casefold(), text)

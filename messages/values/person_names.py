@@ -1,6 +1,6 @@
-"""Tell a person's name from what a database or a clerk writes for a missing one.
+"""Distinguish a person's name from a placeholder that a database or a clerk writes for a missing one.
 
-Unlike for an animal, a doubtful word does not belong here: Na, Nan, Null, Nil and Blank are names.
+When in doubt, treat a word as a name: Na, Nan, Null, Nil and Blank are all real names.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def is_placeholder(name: str) -> bool:
 
 
 def placeholder_names(**names: str) -> list[str]:
-    """Return the fields that have no name, given a first and a last name by their fields."""
+    """Given a first and a last name as keyword arguments, return the keywords whose values are placeholders."""
     first, second = map(str.upper, names.values())
     if first == second and first in _PLACEHOLDERS_IF_BOTH:
         return list(names)

@@ -1,4 +1,4 @@
-"""Word the roles whose names make sense only under their group's heading. Messages and settings keep the names."""
+"""Provide display titles for the roles whose names make sense only under a group heading. Messages and settings use the names."""
 
 from __future__ import annotations
 
@@ -13,5 +13,5 @@ _TITLES: Final = {
 
 
 def role_title(name: str) -> str:
-    """Return what pages and e-mails call a role."""
+    """Return what pages and emails call a role."""
     return _TITLES.get(name, name)

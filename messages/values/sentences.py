@@ -1,4 +1,4 @@
-"""Write values inside a sentence, alike in refusals, reports, pages and e-mails."""
+"""Format values for use in sentences, consistently across error messages, reports, pages and emails."""
 
 from __future__ import annotations
 

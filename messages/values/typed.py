@@ -1,7 +1,10 @@
-"""Read values as people and spreadsheets write them: DEA number, NPI, NCPDP number, phone, ZIP code and date.
+"""Parse values as people and spreadsheets write them: DEA numbers, NPIs, NCPDP numbers, phone numbers, ZIP codes and dates.
 
-Each ``read_…`` returns the one form that is stored. Its ``ValueError`` ends a sentence that begins with the field's name, shows
-an example, and never repeats the value. Each ``plain_…`` returns what it cannot read as it is, for a later check to judge.
+DEA numbers and NPIs identify prescribers and pharmacies, and NCPDP numbers identify pharmacies. ASAP is the pharmacies'
+file format.
+
+The ``read_…`` functions return the canonical form or raise ``ValueError``. The error's text follows the field's name,
+shows an example, and never repeats the value. The other functions only normalize, and return unreadable input unchanged.
 """
 
 from __future__ import annotations
@@ -35,8 +38,8 @@ def plain_number(text: str) -> str:
 
 def split_dea(text: str) -> tuple[str, str]:
     """Return a DEA number and the suffix after it, which is empty for most: ``as1234563-012`` has the suffix ``012``."""
-    parts = _WITH_SUFFIX.fullmatch(text.translate(_DASHES).strip().upper())
-    return (plain_number(parts[1]), parts[2]) if parts else (plain_number(text), "")
+    match = _WITH_SUFFIX.fullmatch(text.translate(_DASHES).strip().upper())
+    return (plain_number(match[1]), match[2]) if match else (plain_number(text), "")
 
 
 def read_dea(text: str) -> str:
@@ -60,14 +63,14 @@ def read_npi(text: str) -> str:
 
 
 def read_ncpdp(text: str) -> str:
-    """Return an NCPDP provider id."""
+    """Return an NCPDP provider ID."""
     if not ncpdp_is_valid(number := plain_number(text)):
         raise ValueError("is not a valid NCPDP number. Check its seven digits, like 1234563")
     return number
 
 
 def plain_registrant(text: str) -> str:
-    """Return the number of a prescriber or a pharmacy, of whichever kind it is."""
+    """Normalize a DEA number, an NPI or an NCPDP number, whichever the text is."""
     for read in (read_prescriber_dea, read_npi, read_ncpdp):
         with suppress(ValueError):
             return read(text)
@@ -91,14 +94,14 @@ def read_phone_with_remark(text: str) -> str:
 
 def plain_zip(text: str) -> str:
     """Return a ZIP code as five or nine digits, as ASAP writes it. A foreign postal code stays as it is."""
-    parts = _ZIP.fullmatch(text.translate(_DASHES).strip())
-    return parts[1] + (parts[2] or "") if parts else text
+    match = _ZIP.fullmatch(text.translate(_DASHES).strip())
+    return match[1] + (match[2] or "") if match else text
 
 
 def read_date(text: str) -> date:
     """Return the date of 1980-01-31, 1/31/1980 or 19800131. A year of two digits could mean two people, so it is refused."""
     text = text.strip()
-    if parts := _YEAR_FIRST.fullmatch(text) or _MONTH_FIRST.fullmatch(text) or _AS_IN_ASAP.fullmatch(text):
+    if match := _YEAR_FIRST.fullmatch(text) or _MONTH_FIRST.fullmatch(text) or _AS_IN_ASAP.fullmatch(text):
         with suppress(ValueError):
-            return date(int(parts["year"]), int(parts["month"]), int(parts["day"]))
+            return date(int(match["year"]), int(match["month"]), int(match["day"]))
     raise ValueError("must be a date like 1980-01-31 or 1/31/1980")
