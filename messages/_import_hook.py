@@ -1,6 +1,13 @@
-"""Serve the import paths of earlier releases from the table in ``_moved.py``.
+"""Keep the import paths and names of earlier releases working, using the table in ``_moved.py``.
 
-This is in the lowest package, so that each of the five can install it. Every process loads it, so it imports next to nothing.
+A row of that table has one of three forms. The last two can end with renamed keywords, such as ``most=limit``.
+
+    "old.module": "new.module"
+    "module:old_name": "new.module:new_name"
+    "module:Class.old_method": "new_method"
+
+The hook is in the lowest-level package so that all five packages can install it. Every process loads it, so it imports
+very little.
 """
 
 from __future__ import annotations
@@ -17,39 +24,39 @@ from messages._moved import MOVED
 
 
 class OldPaths:
-    """A finder for ``sys.meta_path``. It leaves every module alone that the table does not name."""
+    """A finder for ``sys.meta_path``. It ignores every module that the table does not mention."""
 
     def __init__(self, moved: Mapping[str, str]) -> None:
-        self._modules = {old: new for old, new in moved.items() if ":" not in old}
-        self._names: dict[str, dict[str, str]] = {}
-        self._packages: set[str] = set()
+        self._moved_modules = {old: new for old, new in moved.items() if ":" not in old}
+        self._old_names_by_module: dict[str, dict[str, str]] = {}  # The rows for old names, by module.
+        self._parent_packages: set[str] = set()  # Every parent package of an old path.
         for old, new in moved.items():
             module, _, name = old.partition(":")
             if name:
-                self._names.setdefault(module, {})[name] = new
+                self._old_names_by_module.setdefault(module, {})[name] = new
             while module := module.rpartition(".")[0]:
-                self._packages.add(module)
+                self._parent_packages.add(module)
 
     def find_spec(self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
-        """Return how to load an old path, or a module that has lost names."""
+        """Return the spec for an old path, or for a module that must also provide old names. Otherwise return None."""
         if new := self._new_path(name):
             return ModuleSpec(name, _MovedModule(new))  # type: ignore[arg-type]
-        if name not in self._names and (name not in self._packages or path is None):
+        if name not in self._old_names_by_module and (name not in self._parent_packages or path is None):
             return None
-        names = self._names.get(name, {})
+        names = self._old_names_by_module.get(name, {})
         spec = PathFinder.find_spec(name, path)
         if spec is None or spec.origin is None:  # An upgrade may leave a folder with only ``__pycache__``.
-            return ModuleSpec(name, _RemovedModule(names), is_package=name in self._packages)  # type: ignore[arg-type]
+            return ModuleSpec(name, _RemovedModule(names), is_package=name in self._parent_packages)  # type: ignore[arg-type]
         if names:
             spec.loader = _ModuleWithOldNames(name, spec.origin, names)
         return spec
 
     def _new_path(self, name: str) -> str | None:
         """Return the path of a moved module. The modules of a moved package follow it, or they would be loaded twice."""
-        if name in self._modules:
-            return self._modules[name]
+        if name in self._moved_modules:
+            return self._moved_modules[name]
         package, _, last = name.rpartition(".")
-        if package and name not in self._names and (new := self._new_path(package)):
+        if package and name not in self._old_names_by_module and (new := self._new_path(package)):
             return f"{new}.{last}"
         return None
 
@@ -61,7 +68,7 @@ class _MovedModule:
         self._new_path = new_path
 
     def create_module(self, _spec: ModuleSpec) -> None:
-        """Load the real module, but let Python make a stand-in: it overwrites ``__spec__`` of what is returned here."""
+        """Import the real module, but return None: Python would overwrite the ``__spec__`` of a module returned here."""
         import_module(self._new_path)
 
     def exec_module(self, stand_in: ModuleType) -> None:
@@ -80,10 +87,10 @@ class _RemovedModule:
     """Load a module or package that has no file any more."""
 
     def __init__(self, names: Mapping[str, str]) -> None:
-        self._names = names
+        self._old_names_by_module = names
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
-        return _create_module_with_old_names(spec.name, self._names)
+        return _create_module_with_old_names(spec.name, self._old_names_by_module)
 
     def exec_module(self, _module: ModuleType) -> None:
         """There is no code to run."""

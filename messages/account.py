@@ -1,4 +1,12 @@
-"""Messages about the access of approved users (rules 20, 22, 26 and 30–38)."""
+"""Messages about the accounts of approved users: sign-in, passwords, profile changes and suspension (rules 20, 22, 26, 30–38).
+
+A ``Sealed`` field is encrypted with the workers' public key. ``OrBlank`` makes a field optional and treats "" as missing.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
+``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
+the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -74,11 +82,11 @@ __all__ = [
 ]
 
 Ground = Literal["agreement_breach", "policy_breach", "not_cooperating", "credential_lost", "other"]
-"""The reason why an administrator takes access away (rule 20)."""
+"""The reason for which an administrator removes a user's access (rule 20)."""
 
 
 class FromAddress(Message):
-    """The base class of messages from someone who gives an e-mail address."""
+    """The base class of messages from someone who is identified only by an email address."""
 
     about = "address"
     acted_by = person(address="account_holders")
@@ -111,10 +119,11 @@ class FromAdministrator(Message):
 
 
 class AccountLoginAttempted(FromAddress):
-    """Someone tries to log in with an e-mail address and a password.
+    """Someone tries to sign in with an email address and a password.
 
-    The workers check the password, count failures and answer (rules 34–37). With ``session``, a session begins, and applicants
-    can sign in, too (rule 120). ``code`` is for an account with a second factor (rule 122).
+    The workers check the password, count failures and reply (rules 34–37). If ``session`` is set, a session begins, and
+    applicants can sign in too (rule 120). ``code`` is required for an account with multi-factor authentication (rule
+    122).
     """
 
     refusals = codes(
@@ -131,7 +140,7 @@ class AccountLoginAttempted(FromAddress):
 
 
 class AccountLoginSucceeded(FromAddress):
-    """Someone logged in at a portal that checks passwords itself (rule 34)."""
+    """Someone signed in at a portal that checks passwords itself (rule 34)."""
 
     refusals = codes(
         "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active", "wrong",
@@ -144,7 +153,7 @@ class AccountLoginSucceeded(FromAddress):
 
 
 class AccountLoginFailed(FromAddress):
-    """A login failed at a portal that checks passwords itself (rule 37)."""
+    """A sign-in failed at a portal that checks passwords itself (rule 37)."""
 
     refusals = codes("locked", "wrong")
     events = publishes("account.locked")
@@ -152,9 +161,9 @@ class AccountLoginFailed(FromAddress):
 
 
 class AccountPasswordResetRequested(FromAddress):
-    """Someone asks for a link to set a new password (rule 36).
+    """Someone requests a password reset link (rule 36).
 
-    The answer is the same for known and unknown addresses.
+    The reply is the same whether or not the address has an account.
     """
 
     refusals = codes("too_many_requests")
@@ -162,7 +171,10 @@ class AccountPasswordResetRequested(FromAddress):
 
 
 class AccountPasswordReset(Message):
-    """Someone set a new password through a link (rules 36 and 38)."""
+    """Someone sets a new password through a reset link (rules 36 and 38).
+
+    ``reset_id`` and ``token`` come from the link.
+    """
 
     about = "reset_id"
     acted_by = person(reset_id="account_holders")
@@ -180,7 +192,7 @@ class AccountPasswordReset(Message):
 
 
 class AccountPasswordSet(FromUser):
-    """A user set a new password (rules 30, 31 and 38). A wrong ``current_password`` counts as a failed login."""
+    """A user sets a new password (rules 30, 31 and 38). A wrong ``current_password`` counts as a failed sign-in."""
 
     rights = allow(account_id="active_holder")
     refusals = codes(
@@ -197,20 +209,29 @@ class AccountPasswordSet(FromUser):
 
 
 class AccountFactorAdded(FromUser):
-    """A user set up an authenticator app, and proves it with a ``code`` (rule 122).
+    """A user enrolls an authenticator app for multi-factor authentication, and confirms it with a ``code`` (rule 122).
 
-    The portal makes the ``seed`` (160 random bits in base32) and ten ``recovery_codes`` (each 80 random bits, separated by
-    spaces). Replacing a factor needs ``current_password``. All sessions of the account end, except ``session``.
+    The portal generates the ``seed`` (160 random bits in base32) and ten ``recovery_codes`` (80 random bits each,
+    separated by spaces). Replacing an existing app requires ``current_password``. All of the account's sessions end,
+    except ``session``.
     """
 
     rights = allow(account_id="active_holder")
     refusals = codes(
-        "account_not_active", "code_not_readable", "code_wrong", "current_password_not_readable", "field_missing", "locked",
+        "account_not_active",
+        "code_not_readable",
+        "code_wrong",
+        "current_password_not_readable",
+        "field_missing",
+        "locked",
         "wrong",
         factor_too_weak=("The seed or the recovery codes do not have the required form.", "The text names the form."),
         seed_not_readable=("The seed was encrypted with another key, or for another message.", "Encrypt it again."),
-        recovery_codes_not_readable=("The codes were encrypted with another key, or for another message.", "Encrypt them again."),
-    )  # fmt: skip
+        recovery_codes_not_readable=(
+            "The codes were encrypted with another key, or for another message.",
+            "Encrypt them again.",
+        ),
+    )
     events = publishes("account.locked")
     refuses_with = RefusedLogin
     sample = json.dumps({"account_id": "REG-1"} | dict.fromkeys(("seed", "code", "recovery_codes"), f"k1.{'A' * 96}"))
@@ -223,7 +244,7 @@ class AccountFactorAdded(FromUser):
 
 
 class AccountFactorRemoved(FromAdministrator):
-    """An administrator removes the second factor of a user who has lost it (rule 122)."""
+    """An administrator resets multi-factor authentication for a user who has lost the device (rule 122)."""
 
     refusals = codes(no_factor=("The account has no second factor.", "There is nothing to do."))
     sample = '{"account_id": "REG-1", "administrator": "admin@example.org", "reason": "Lost phone. We called back."}'
@@ -232,9 +253,9 @@ class AccountFactorRemoved(FromAdministrator):
 
 
 class AccountProfileChanged(FromUser):
-    """A user reports a new name, phone number, workplace, job, specialty or employment (rule 22).
+    """A user reports a new name, phone number, workplace, job, specialty or employment status (rule 22).
 
-    Fields without a value stay as they are. A user who reports the end of the employment or role is no longer eligible.
+    Omitted fields are left unchanged. A user who reports that the employment or the role has ended is no longer eligible.
     """
 
     refusals = codes("account_closed")
@@ -251,21 +272,24 @@ class AccountProfileChanged(FromUser):
     specialty: OrBlank[Line] = None
 
     @model_validator(mode="after")
-    def _reports_something(self) -> AccountProfileChanged:
-        given = self.model_dump(exclude_none=True, exclude={"account_id"})
-        if not given:
+    def _require_a_change(self) -> AccountProfileChanged:
+        changes = self.model_dump(exclude_none=True, exclude={"account_id"})
+        if not changes:
             raise ValueError("reports no change")
         return self
 
 
 class AccountEligibilityKept(FromAdministrator):
-    """An administrator keeps an account whose user reported a change, or is missing from an agency's list (rules 8, 22)."""
+    """An administrator confirms that a user is still eligible (rules 8, 22).
+
+    This resolves the review that begins when the user reports a change, or is missing from an agency's list.
+    """
 
     refusals = codes("nothing_to_look_at")
 
 
 class AccountEmailChangeRequested(FromUser):
-    """A user asks to change the account's e-mail address (rule 22).
+    """A user requests a new email address for the account (rule 22).
 
     The new address takes effect when the user opens the link that is sent to it.
     """
@@ -283,7 +307,10 @@ class AccountEmailChangeRequested(FromUser):
 
 
 class AccountEmailChangeConfirmed(Message):
-    """A user confirmed a new e-mail address through a link (rules 22, 38 and 125)."""
+    """A user confirms a new email address through a link (rules 22, 38 and 125).
+
+    ``change_id`` and ``token`` come from the link.
+    """
 
     about = "change_id"
     acted_by = person(change_id="account_holders")
@@ -297,9 +324,9 @@ class AccountEmailChangeConfirmed(Message):
 
 
 class AccountEmailChangeStarted(FromAdministrator):
-    """An administrator starts a change of address for a user who cannot sign in (rule 125).
+    """An administrator starts an email address change for a user who cannot sign in (rule 125).
 
-    It takes effect when the link to the new address is opened, and a second administrator has approved it.
+    It takes effect once the link sent to the new address is opened and a second administrator has approved it.
     """
 
     refusals = codes("account_closed", "address_in_use", "address_unchanged", "change_exists")
@@ -314,7 +341,7 @@ class AccountEmailChangeStarted(FromAdministrator):
 
 
 class ChangeOfUser(FromUser):
-    """The base class of a user's requests. One replaces an open request about the same matter."""
+    """The base class of a user's change requests. A new request replaces a pending one for the same change."""
 
     rights = allow(account_id="active_holder")
     refusals = codes("account_not_active", "change_exists", "form_invalid", "number_in_use", "too_many_requests")
@@ -323,18 +350,23 @@ class ChangeOfUser(FromUser):
 
 
 class AccountRoleRequested(ChangeOfUser):
-    """A user asks for another role, and keeps the present one until the decision (rule 125).
+    """A user requests another role, and keeps the current one until the decision (rule 125).
 
-    ``applicant`` is the form of the new role, with the name and birth date of the approved form.
+    ``applicant`` is the registration form for the new role, with the same name and date of birth as the approved form.
     """
 
     refusals = codes(
-        "form_incomplete", "no_supervisors", "not_a_supervisor", "role_unknown", "supervisor_missing", "supervisor_unknown",
+        "form_incomplete",
+        "no_supervisors",
+        "not_a_supervisor",
+        "role_unknown",
+        "supervisor_missing",
+        "supervisor_unknown",
         role_not_offered=(
             "The account has this role, or one of the two is an administrator's.",
             "An administrator's account needs a registration of its own.",
         ),
-    )  # fmt: skip
+    )
     sample = (
         '{"account_id": "REG-1", "change_id": "C-1", "role": "State Police", "applicant": {"first_name": "Robin", '
         '"last_name": "Example", "phone": "860-555-0123", "agency_name": "Troop A", "badge_number": "4711"}}'
@@ -346,21 +378,21 @@ class AccountRoleRequested(ChangeOfUser):
 
 
 class AccountDeaNumberRequested(ChangeOfUser):
-    """A user asks to add a DEA number to those that the account has (rules 21 and 125)."""
+    """A user requests that a DEA number be added to the account (rules 21 and 125)."""
 
     refusals = codes(
         number_not_needed=(
             "The account has this number, or its role does not prescribe.",
             "Check the number, or ask for another role.",
         ),
-    )  # fmt: skip
+    )
     sample = '{"account_id": "REG-1", "change_id": "C-2", "dea_number": "BE1234563"}'
 
     dea_number: ShortLine
 
 
 class AccountChangeWithdrawn(FromUser):
-    """A user withdraws a request, or stops a change of address that an administrator started (rule 125)."""
+    """A user withdraws a change request, or cancels an email change that an administrator started (rule 125)."""
 
     refusals = codes("nothing_asked")
     sample = '{"account_id": "REG-1", "change_id": "C-1"}'
@@ -369,19 +401,27 @@ class AccountChangeWithdrawn(FromUser):
 
 
 class AccountChangeDecided(FromAdministrator):
-    """An administrator approves or rejects a new role, DEA number or address, or a correction of numbers (rule 125).
+    """An administrator approves or rejects a new role, DEA number or email address, or a correction (rule 125).
 
-    ``numbers_confirmed`` says that an NPI or DEA number of a closed account under another name is this user's (rule 3).
+    Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this user, although a closed account had it
+    under another name (rule 3).
     """
 
     refusals = codes(
-        "account_closed", "address_in_use", "address_unchanged", "form_incomplete", "not_ready", "nothing_asked",
-        "number_in_use", "number_unknown", "numbers_not_confirmed",
+        "account_closed",
+        "address_in_use",
+        "address_unchanged",
+        "form_incomplete",
+        "not_ready",
+        "nothing_asked",
+        "number_in_use",
+        "number_unknown",
+        "numbers_not_confirmed",
         same_administrator=(
             "This change needs two administrators, and one person could be behind both of these.",
             "Let another administrator approve it, or name both in PMP_ADMINISTRATORS.",
         ),
-    )  # fmt: skip
+    )
     events = publishes(
         "account.email_changed",
         "account.profile_changed",
@@ -397,29 +437,36 @@ class AccountChangeDecided(FromAdministrator):
     numbers_confirmed: bool | None = None
 
     @model_validator(mode="after")
-    def _says_why(self) -> AccountChangeDecided:
+    def _require_rejection_reason(self) -> AccountChangeDecided:
         if self.decision == "reject" and self.reason is None:
             raise ValueError("a rejection needs a reason (field reason)")
         return self
 
 
 RemovableNumber = Literal["institution_dea_number", "institution_dea_suffix", "npi"]
-"""The numbers that a correction can take off a form. That of a credential can only be replaced."""
+"""The identifiers that a correction can remove from a form. A credential's number can only be replaced."""
 
 
 class AccountCorrected(FromAdministrator):
-    """An administrator corrects a user's name or numbers, and the user gets the reason (rule 125).
+    """An administrator corrects a user's name or identifiers, and the user is told the reason (rule 125).
 
-    If it changes a number, the whole correction waits for ``account.change_decided`` from a second administrator, and replaces
-    one that waits already. Fields without a value stay as they are.
-    ``removed`` names numbers to take off the form, and ``removed_dea_numbers``
-    further DEA numbers. ``numbers_confirmed`` says that numbers which a closed account had are this user's (rule 3).
+    If an identifier changes, the whole correction is pending until a second administrator sends
+    ``account.change_decided``. It replaces any correction that is already pending. Omitted fields are left unchanged.
+
+    ``removed`` lists identifiers to remove from the form, and ``removed_dea_numbers`` additional DEA numbers to remove.
+    Set ``numbers_confirmed`` to confirm that identifiers which a closed account had belong to this user (rule 3).
+    ``csp_number`` is the state's controlled substance registration.
     """
 
     refusals = codes(
-        "change_exists", "form_incomplete", "form_invalid", "number_in_use", "number_unknown", "numbers_not_confirmed",
+        "change_exists",
+        "form_incomplete",
+        "form_invalid",
+        "number_in_use",
+        "number_unknown",
+        "numbers_not_confirmed",
         nothing_changed=("The account has these values already.", "There is nothing to do."),
-    )  # fmt: skip
+    )
     events = publishes("account.profile_changed", "account.reinstated", "account.suspended")
     returns = StartedCorrection
     sample = '{"account_id": "REG-1", "administrator": "admin@example.org", "npi": "1234567893", "reason": "A typo."}'
@@ -441,7 +488,8 @@ class AccountCorrected(FromAdministrator):
 class AccountSuspended(FromAdministrator):
     """An administrator suspends an account (rule 20).
 
-    The suspension ends at the start of the date ``until``. Without a date it lasts until an administrator ends it.
+    The suspension ends at the start of the date ``until``. Without that date, it lasts until an administrator ends it.
+    ``ground`` is the category of the reason.
     """
 
     refusals = codes("not_possible", "until_is_past")
@@ -476,7 +524,7 @@ class AccountDeactivated(FromAdministrator):
 
 
 class AccountReinstated(FromAdministrator):
-    """An administrator gives access back to an account (rule 20)."""
+    """An administrator restores an account's access (rule 20)."""
 
     refusals = codes("address_in_use", "credential_lapsed", "not_possible", "number_in_use")
     events = publishes("account.reinstated")

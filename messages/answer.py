@@ -1,7 +1,7 @@
-"""Define the answer to a message. Senders that set ``reply_to`` get it.
+"""Define the reply to a message. A sender receives it if it sets ``reply_to``.
 
-``Status`` is the only word for the outcome. The answer, ``pmp submit``, ``pmp check``, ``pmp submissions list`` and the e-mail
-report all show it.
+``Status`` is the only vocabulary for outcomes. The reply, ``pmp submit``, ``pmp check``, ``pmp submissions list`` and the
+emailed file status report all show it.
 """
 
 from __future__ import annotations
@@ -22,21 +22,21 @@ Status = Literal[Accepted, "refused", "waiting", "failed"]
 
 accepted: all of it took effect, or it is a test file without errors.
 partly_accepted: some of it took effect. ``result`` says what did not, and why.
-refused: nothing of it took effect. The sender can correct it and send it again, as a new message.
-waiting: something that it needs is missing. It waits until ``until`` at the latest. The final answer follows.
-failed: it could not be processed. It is a dead letter, and an operator must act.
+refused: none of it took effect. The sender can correct it and send it again as a new message.
+waiting: a prerequisite is missing. The final reply follows, by ``until`` at the latest.
+failed: it could not be processed and was dead-lettered. An operator must act.
 """
 
 
 def status_of(parts: int, in_error: int) -> Status:
-    """Return the status of a message from the number of its parts and of those in error."""
+    """Return the status of a message that has ``parts`` items, such as records, of which ``in_error`` were rejected."""
     if not in_error:
         return "accepted"
     return "partly_accepted" if in_error < parts else "refused"
 
 
 class AnsweredField(BaseModel):
-    """Name a field with an error, without its value."""
+    """A validation error in one field. It never includes the field's value."""
 
     model_config = ConfigDict(frozen=True)
 
@@ -46,10 +46,11 @@ class AnsweredField(BaseModel):
 
 
 class Answer(BaseModel):
-    """Tell the sender the outcome of one message. It is sent after the commit.
+    """The outcome of one message. It is sent after the transaction has committed.
 
-    ``correlation_id`` is the ``message_id`` of the message. ``code`` is for programs and never changes. ``text`` is for people.
-    ``result`` depends on the kind. An interim answer and the final one have the same ``correlation_id`` and different ids.
+    ``correlation_id`` is the ``message_id`` of the original message. ``code`` is a stable error code, and ``text`` is for
+    display. ``result`` depends on the message type. An interim reply and the final one have the same ``correlation_id``
+    but different IDs.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -66,5 +67,5 @@ class Answer(BaseModel):
 
     @property
     def is_final(self) -> bool:
-        """Return whether this is the last answer to the message."""
+        """Return whether this is the final reply to the message."""
         return self.status != "waiting"

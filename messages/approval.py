@@ -1,4 +1,10 @@
-"""Messages about the decisions on a registration, and what they depend on (rules 4 and 6–10)."""
+"""Messages about the decision on a registration (an application for an account) and its prerequisites (rules 4 and 6–10).
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
+``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
+the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +62,7 @@ class FromAdministrator(Message):
 
 
 class ApprovalSupervisorDecided(Message):
-    """A supervisor approved or refused a delegate's registration (rule 7)."""
+    """A supervisor approves or rejects a delegate's registration (rule 7)."""
 
     builds_on = "registration_id"
     about = "registration_id"
@@ -71,7 +77,7 @@ class ApprovalSupervisorDecided(Message):
 
 
 class ApprovalDocumentJudged(FromAdministrator):
-    """An administrator accepted a document or named its deficiencies (rule 4)."""
+    """An administrator accepts a document or lists its deficiencies (rule 4)."""
 
     refusals = codes("document_unknown", "not_ready")
     events = publishes("approval.document_judged")
@@ -81,18 +87,19 @@ class ApprovalDocumentJudged(FromAdministrator):
     deficiencies: Annotated[tuple[Deficiency, ...], Items(5)] = ()
 
     @model_validator(mode="after")
-    def _deficient_in_something(self) -> ApprovalDocumentJudged:
+    def _require_deficiencies(self) -> ApprovalDocumentJudged:
         if (self.verdict == "deficient") != bool(self.deficiencies):
             raise ValueError("deficiencies are needed if the document is deficient, and only then")
         return self
 
 
 class ApprovalAdministratorDecided(FromAdministrator):
-    """An administrator approves or rejects a registration, or asks a question (rule 6).
+    """An administrator approves or rejects a registration, or asks the applicant a question (rule 6).
 
-    ``form_version`` is that of the form which the administrator read. If it has changed since, an approval is refused.
-    ``numbers_confirmed`` says that an NPI or DEA number of a closed account under another name is this applicant's (rule 3).
-    ``agency_confirmed`` names the agency whose list has the applicant's address. It replaces the name on the form (rule 8).
+    ``form_version`` identifies the form that the administrator read. If the form has changed since, an approval is
+    rejected. Set ``numbers_confirmed`` to confirm that an NPI or DEA number belongs to this applicant, although a closed
+    account had it under another name (rule 3). ``agency_confirmed`` names the agency whose list has the applicant's email
+    address, and replaces the agency on the form (rule 8).
     """
 
     refusals = codes("form_changed", "not_ready", "number_in_use", "numbers_not_confirmed")
@@ -108,7 +115,7 @@ class ApprovalAdministratorDecided(FromAdministrator):
     agency_confirmed: OrBlank[Line] = None
 
     @model_validator(mode="after")
-    def _says_why_or_what(self) -> ApprovalAdministratorDecided:
+    def _require_reason_or_question(self) -> ApprovalAdministratorDecided:
         if self.decision == "reject" and self.reason is None:
             raise ValueError("a rejection needs a reason (field reason)")
         if (self.decision == "want_information") != (self.question is not None):
@@ -117,7 +124,7 @@ class ApprovalAdministratorDecided(FromAdministrator):
 
 
 class ListedPerson(Part):
-    """Describe a person on an agency's list. The address decides who is listed, so the name may be empty."""
+    """A person on an agency's list. People are matched by email address, so the name may be empty."""
 
     name: Annotated[str, StringConstraints(max_length=200), from_text(plain_line)]
     email: Email
@@ -141,16 +148,17 @@ class ApprovalAgencyListReceived(Message):
 
 
 class DoneTask(Part):
-    """The ``task`` of a row of the list ``today``, unchanged."""
+    """A completed task: the ``task`` value of a row in the list ``today``, unchanged."""
 
     key: Annotated[str, StringConstraints(pattern=r"^[^\x00-\x1f]{1,500}$")]
     newest: Annotated[str, StringConstraints(pattern=r"^[0-9TZ:.+-]{0,40}$")]
 
 
 class ApprovalFollowedUp(Message):
-    """An administrator has done tasks of the list ``today`` that need a talk or a call, and no other message (rule 11).
+    """An administrator marks tasks in the list ``today`` as done, after a conversation or a call (rule 11).
 
-    ``section`` is their section's ``follow_up``. A task comes back with a newer fact, or after 30 days if its cause lasts.
+    This is for tasks that no other message completes. ``section`` is the ``follow_up`` value of their section. A task
+    reappears if something new happens, or after 30 days if its cause persists.
     """
 
     about = "section"
@@ -180,7 +188,7 @@ class ApprovalTrainingCompleted(FromAdministrator):
 
 
 class ApprovalAdminAuthorised(Message):
-    """The program manager allows an applicant to become an administrator (rule 10)."""
+    """The program manager authorizes an applicant to become an administrator (rule 10)."""
 
     builds_on = "registration_id"
     about = "registration_id"

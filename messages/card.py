@@ -1,4 +1,9 @@
-"""Messages about medical marijuana cards. The registry checks whether a card is valid, and learns nothing else (rules 9, 101)."""
+"""Messages about medical marijuana cards. A registry user learns only whether a card is valid (rules 9, 101).
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``returns`` is
+the type of the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +34,11 @@ CardNumber = Annotated[
 ]
 """A number as it is on the card. Comparisons ignore case, spaces and dashes."""
 CARDS_PER_MESSAGE: Final = 5000
-"""So many cards stay below the size limit of a message."""
+"""This many cards fit within the size limit of a message."""
 
 
 class Card(Part):
-    """Describe one card. ``valid_until`` is its last day. To revoke a card, send it again with an earlier day."""
+    """One card. ``valid_until`` is its last valid day. To revoke a card, send it again with an earlier date."""
 
     number: CardNumber
     date_of_birth: Day
@@ -43,7 +48,7 @@ class Card(Part):
 class CardRosterReceived(Message):
     """The state sends a list of medical marijuana cards (rule 101).
 
-    A long list arrives in several messages. A later ``as_of`` wins over an earlier one.
+    Split a long list into several messages. Data with a later ``as_of`` takes precedence.
     """
 
     returns = StoredCards
@@ -56,8 +61,9 @@ class CardRosterReceived(Message):
 class CardListLoaded(Message):
     """An administrator loads the registry's list of cards (rule 101).
 
-    A list of ``total`` cards arrives in messages with one ``as_of``. ``source`` is what people call it, such as its file's name.
-    Cards that it lacks stay as they are. A message that ends more than a fifth of its valid cards needs ``is_confirmed``.
+    A list of ``total`` cards is split into messages with the same ``as_of``. ``source`` is a label, such as the file's
+    name. Cards that are not on the list are left unchanged. A message that would end more than a fifth of its valid cards
+    requires ``is_confirmed``.
     """
 
     about = ""
@@ -82,7 +88,10 @@ class CardListLoaded(Message):
 
 
 class CardUnlistedEnded(Message):
-    """An administrator ends the cards that the newest list lacks (rule 101). A later list with them makes them valid again."""
+    """An administrator ends the cards that are missing from the newest list (rule 101).
+
+    ``as_of`` identifies that list. A later list that includes the cards makes them valid again.
+    """
 
     about = ""
     returns = EndedCards
@@ -98,7 +107,7 @@ class CardUnlistedEnded(Message):
 
 
 class CardChecked(Message):
-    """A user of the registry asks whether a card is valid (rule 101). The answer is encrypted like a history."""
+    """A registry user checks whether a card is valid (rule 101). The reply is encrypted to ``answer_key``."""
 
     about = "request_id"
     rights = allow(requester="card_checker")

@@ -1,4 +1,9 @@
-"""Turn bytes into messages and messages into bytes. A message that does not fit its kind is refused with the reason."""
+"""Decode message bodies into pydantic models, and encode them. An invalid message is rejected with the reason.
+
+A message's kind is its type name, such as ``ticket.opened``. An ``Envelope`` holds the raw body and its AMQP properties.
+Bodies are JSON, except for pharmacies' files, which are in the ASAP format. Errors never contain values, which may be
+patient data.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,7 @@ from messages.message import Message, field_names, kinds
 __all__ = ["Limits", "decode", "encode", "fault_of", "safe_field_name", "unpacked_size"]
 
 # For each error of pydantic: our own code, which never changes, and the text for the sender.
-_FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
+_ERROR_TEXTS: Mapping[str, tuple[str, str]] = MappingProxyType(
     {
         "missing": ("missing", "is missing"),
         "extra_forbidden": ("unknown_field", "is not a field of this kind; it is number {place} in its object"),
@@ -62,25 +67,25 @@ _FAULTS: Mapping[str, tuple[str, str]] = MappingProxyType(
 )
 
 _FAULTS_MAX = 100
-_MEMBER_START = re.compile(rb"\x1f\x8b\x08[\x00-\x1f]")  # RFC 1952, 2.3.1. By chance it occurs once in 134 MB.
+_GZIP_MEMBER_START = re.compile(rb"\x1f\x8b\x08[\x00-\x1f]")  # RFC 1952, 2.3.1. By chance it occurs once in 134 MB.
 _DEFLATE_RATIO_MAX = 1032
 _MEASURED_BYTES_MAX = 1024 * 1024  # This takes a millisecond or two, which an event loop can spare.
 _LARGE_BYTES = 64 * 1024
 # Pydantic needs 0.7 KB for each object and 1 KB for each unknown field. The longest lists have 5,000 items of about ten objects.
 _OBJECTS_MAX = 60_000
-_UNKNOWN_MAX = 1000
+_UNKNOWN_FIELDS_MAX = 1000
 _VALUES_MAX = 600_000
 _COUNTED_BYTES = 1024 * 1024  # A smaller body is cheap to read, and then gets the more exact error.
-_RECORD_LIST_TIMES = 6  # A list may have 5,000 records, and one with details has 1.2 KB.
-_PLAIN = frozenset({str, int, bool, date, Decimal, NoneType})
-_NOTHING: Iterable[object] = ()
+_RECORD_LIST_LIMIT_FACTOR = 6  # A list may have 5,000 records, and one with details has 1.2 KB.
+_SCALAR_TYPES = frozenset({str, int, bool, date, Decimal, NoneType})
+_NO_CHILDREN: Iterable[object] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
     """Limit the size of a body. A refusal tells the sender the limit.
 
-    RabbitMQ 4 closes the channel if a message is larger than 16 MiB. Our limits are lower, so the sender gets an answer instead.
+    RabbitMQ 4 closes the channel if a message is larger than 16 MiB. Our limits are lower, so the sender gets a reply instead.
     """
 
     json_bytes_max: int = 1024 * 1024
@@ -93,7 +98,7 @@ class Limits:
         if model is DispensationFileUploaded:
             return self.file_bytes_max
         if model is DispensationRecordsSubmitted:
-            return max(self.json_bytes_max, min(_RECORD_LIST_TIMES * self.json_bytes_max, self.file_bytes_max))
+            return max(self.json_bytes_max, min(_RECORD_LIST_LIMIT_FACTOR * self.json_bytes_max, self.file_bytes_max))
         return self.json_bytes_max if model is None or model.content_type != ASAP else self.file_bytes_max
 
 
@@ -102,7 +107,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
 
     Raises:
         UnknownKind: There is no kind with this name.
-        Malformed: The message id is missing, or the content type is wrong, or the body cannot be read.
+        Malformed: The message ID is missing, or the content type is wrong, or the body cannot be read.
         Invalid: The JSON does not fit the kind. The error names all fields at fault, but no values.
     """
     if not envelope.has_own_id:
@@ -128,27 +133,27 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
 
 
 def unpacked_size(body: bytes, content_encoding: str) -> int:
-    """Return the most bytes that ``decode`` unpacks of a body. This is quick, whatever the body contains.
+    """Return an upper bound for the size to which ``decode`` will decompress a body. This is fast for any input.
 
-    A gzip member names its size at the end (RFC 1952: ISIZE), and ``decode`` refuses a body that contains more. Where the size
-    is not cheap to know, the body counts as the largest possible file, so that a batch never holds many of them. That is so for
-    several members, and for an archive that is the content itself, which is opened later.
+    A gzip member states its size at its end (ISIZE in RFC 1952), and ``decode`` rejects a body that contains more. If the
+    size is not cheap to determine, the result is the largest allowed file size, so that a batch never holds many such
+    bodies. This applies to gzip with several members, and to content that is itself an archive and is opened later.
     """
     largest = Limits().file_unpacked_bytes_max
     if not _is_gzip(content_encoding):
         return largest if is_archive(body) else len(body)
-    if _MEMBER_START.search(body, 1):
+    if _GZIP_MEMBER_START.search(body, 1):
         return largest
-    stated = int.from_bytes(body[-4:], "little")
+    stated_size = int.from_bytes(body[-4:], "little")
     # Each zero byte of padding divides the number at the end by 256.
-    may_be_padded = body.endswith(b"\0") and stated * 256 <= len(body) * _DEFLATE_RATIO_MAX
+    may_be_padded = body.endswith(b"\0") and stated_size * 256 <= len(body) * _DEFLATE_RATIO_MAX
     try:
-        start = gunzip(body[:_LARGE_BYTES], _MEASURED_BYTES_MAX if may_be_padded else 4)
+        first_bytes = gunzip(body[:_LARGE_BYTES], _MEASURED_BYTES_MAX if may_be_padded else 4)
     except Malformed:
         return largest if len(body) > _LARGE_BYTES else len(body)
-    if is_archive(start) or len(start) > _MEASURED_BYTES_MAX:
+    if is_archive(first_bytes) or len(first_bytes) > _MEASURED_BYTES_MAX:
         return largest
-    return max(len(body), len(start) if may_be_padded else stated)
+    return max(len(body), len(first_bytes) if may_be_padded else stated_size)
 
 
 def encode(message: Message) -> tuple[bytes, str]:
@@ -162,7 +167,7 @@ def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
     body, bytes_max = envelope.body, limits.body_bytes_max(model.kind)
     if envelope.size > bytes_max:
         raise Malformed(f"The body is larger than {bytes_max} bytes.", field="body", code="body_too_large")
-    if envelope.whole is not None:
+    if envelope.whole is not None:  # Only the size and digest of the original body were kept.
         raise Malformed("The body was not kept whole. It must be sent again.", field="body", code="body_not_kept")
     encoding = envelope.content_encoding
     if encoding.strip().lower() in ("", "identity", "utf-8"):  # some clients put the character set here
@@ -195,8 +200,8 @@ def _from_json(model: type[Message], body: bytes) -> Message:
     try:
         message = model.model_validate_json(body)
     except ValidationError as error:
-        raise _as_our_error(error, model.kind, body) from None
-    # Every key has a colon. If the message has as many keys as the body has colons, no key is given twice.
+        raise _translate_validation_error(error, model.kind, body) from None
+    # Every key has a colon. If the message has as many keys as the body has colons, no key is repeated.
     if not is_large and body.count(b":") != _count_keys(message):
         _check_keys(body, model.kind)
     return message
@@ -204,20 +209,20 @@ def _from_json(model: type[Message], body: bytes) -> Message:
 
 def _check_keys(body: bytes, kind: str) -> None:
     """Refuse a key that is given twice, and a body for which pydantic would need too much memory."""
-    known, objects, unknown = field_names(), 0, 0
+    known_fields, object_count, unknown_count = field_names(), 0, 0
     if len(body) > _COUNTED_BYTES and (body.count(b",") > _VALUES_MAX or body.count(b"[") > _OBJECTS_MAX):
         raise Malformed("The body has far too many values.", field="body", code="too_many_parts")
 
     def check_object(pairs: list[tuple[str, object]]) -> None:
-        nonlocal objects, unknown
+        nonlocal object_count, unknown_count
         names = {name for name, _ in pairs}
         if len(names) < len(pairs):
             repeated = Counter(name for name, _ in pairs).most_common(1)[0][0]
             fault = FieldFault(safe_field_name(repeated), "field_twice", "is given twice")
             raise Invalid(f"{kind} names a field twice.", faults=(fault,))
-        objects += 1
-        unknown += len(names - known)
-        if objects > _OBJECTS_MAX or unknown > _UNKNOWN_MAX:
+        object_count += 1
+        unknown_count += len(names - known_fields)
+        if object_count > _OBJECTS_MAX or unknown_count > _UNKNOWN_FIELDS_MAX:
             raise Malformed("The body has far too many objects or unknown fields.", field="body", code="too_many_parts")
 
     try:
@@ -228,55 +233,55 @@ def _check_keys(body: bytes, kind: str) -> None:
 
 
 def _count_keys(value: object) -> int:
-    """Count the JSON keys that the value was read from. A repeated key counts once."""
-    found, parts = 0, _NOTHING
+    """Count the JSON keys that a parsed value was read from. A repeated key counts once."""
+    key_count, children = 0, _NO_CHILDREN
     if isinstance(value, BaseModel):
-        found, parts = len(value.model_fields_set), vars(value).values()
+        key_count, children = len(value.model_fields_set), vars(value).values()
     elif isinstance(value, dict):
-        found, parts = len(value), value.values()
+        key_count, children = len(value), value.values()
     elif isinstance(value, tuple | list):
-        parts = value
-    for part in parts:
-        if type(part) not in _PLAIN:
-            found += _count_keys(part)
-    return found
+        children = value
+    for child in children:
+        if type(child) not in _SCALAR_TYPES:
+            key_count += _count_keys(child)
+    return key_count
 
 
-def _as_our_error(error: ValidationError, kind: str, body: bytes) -> Malformed | Invalid:
+def _translate_validation_error(error: ValidationError, kind: str, body: bytes) -> Malformed | Invalid:
     details = error.errors(include_input=False, include_url=False)
     if details[0]["type"] == "json_invalid":
         return not_json(body)
     del details[_FAULTS_MAX:]
     document = from_json(body) if any(detail["type"] == "extra_forbidden" for detail in details) else None
     faults = tuple(fault_of(detail, document) for detail in details)
-    number = error.error_count()
-    text = f"{faults[0].field}: {faults[0].text}." if number == 1 else f"{kind} has {number} fields at fault."
+    error_count = error.error_count()
+    text = f"{faults[0].field}: {faults[0].text}." if error_count == 1 else f"{kind} has {error_count} fields at fault."
     return Invalid(text, faults=faults)
 
 
 def fault_of(detail: ErrorDetails, document: object) -> FieldFault:
-    """Describe what is wrong with a field, without its value."""
-    field, context = _field_path(detail["loc"]), detail.get("ctx", {})
+    """Describe one pydantic error without quoting the value. ``document`` is the parsed body, for locating unknown fields."""
+    field, context = _format_field_path(detail["loc"]), detail.get("ctx", {})
     if detail["type"] == "value_error":  # raised by our own validators, whose texts contain no values
         return FieldFault(field, "not_valid", detail["msg"].removeprefix("Value error, "))
-    code, text = _FAULTS.get(detail["type"], ("not_valid", "is not valid"))
-    place = _position(document, detail["loc"]) if detail["type"] == "extra_forbidden" else 0
+    code, text = _ERROR_TEXTS.get(detail["type"], ("not_valid", "is not valid"))
+    position = _find_field_position(document, detail["loc"]) if detail["type"] == "extra_forbidden" else 0
     allowed = ", ".join(re.findall(r"'([^']*)'", str(context.get("expected", ""))))
     name = field.rpartition(".")[2].replace("_", " ")
-    return FieldFault(field, code, text.format_map({**context, "allowed": allowed, "name": name, "place": place}))
+    return FieldFault(field, code, text.format_map({**context, "allowed": allowed, "name": name, "place": position}))
 
 
-def _field_path(location: tuple[int | str, ...]) -> str:
-    return ".".join(str(part) if isinstance(part, int) else safe_field_name(part) for part in location) or "body"
+def _format_field_path(location: tuple[int | str, ...]) -> str:
+    return ".".join(str(step) if isinstance(step, int) else safe_field_name(step) for step in location) or "body"
 
 
 def safe_field_name(field: str) -> str:
-    """Return the name of a field if a model has it. Any other name may be a person's, so it is not repeated."""
+    """Return the name if any model has such a field. An unknown name could be personal data, so it is replaced."""
     return field if field in field_names() else "(unknown field)"
 
 
-def _position(document: Any, location: tuple[int | str, ...]) -> int:
+def _find_field_position(document: Any, location: tuple[int | str, ...]) -> int:
     """Return the position of a field in its object, counted from 1."""
-    for part in location[:-1]:
-        document = document[part]
+    for step in location[:-1]:
+        document = document[step]
     return list(document).index(location[-1]) + 1

@@ -1,6 +1,11 @@
-"""Messages about misconduct cases: unauthorised use, suspected misuse and policy violations (rules 25 and 64).
+"""Messages about complaints of misconduct: unauthorized use, suspected misuse and policy violations (rules 25 and 64).
 
-Texts that people write are stored and shown in the portal. They are never sent by e-mail (rule 27).
+Each complaint opens a case. Free text is stored and shown in the portal, but never sent by email (rule 27).
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
+``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
+the reply's result.
 """
 
 from __future__ import annotations
@@ -44,9 +49,10 @@ class FromAdministrator(Message):
 
 
 class ConductReported(Message):
-    """Someone reports misconduct, perhaps without a name (rule 25).
+    """Someone files a complaint of misconduct, optionally anonymously (rule 25).
 
-    ``account_id`` or ``account_email`` says whom the report is about. The answer does not tell whether there is such an account.
+    ``what`` is the type of misconduct. ``account_id`` or ``account_email`` identifies the subject of the complaint. The
+    reply does not reveal whether that account exists.
     """
 
     about = "case_id"

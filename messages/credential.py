@@ -1,4 +1,12 @@
-"""Messages from the state's licensing system: CSP registrations, DEA numbers and licences (rules 5 and 21)."""
+"""Messages from the state's licensing system about credentials (rules 5 and 21).
+
+A credential is a CSP registration (the state's controlled substance registration for practitioners), a DEA number or a
+professional license. An account is suspended while a credential that it needs is not valid.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``builds_on`` is the field whose record must already exist; ``refusals`` lists the handler's error codes; ``events`` lists
+the events that it publishes; ``returns`` is the type of the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -47,11 +55,12 @@ Status = Literal["active", "lapsed", "suspended", "surrendered", "revoked"]
 class CredentialChanged(Message):
     """A credential was issued or renewed, or is no longer valid (rule 21).
 
-    ``number`` names the credential. With an ``account_id``, the credential belongs to that account from now on. Without a
-    ``number``, it is the credential that the account already has. ``expires_on`` is the first day on which it is not valid.
-    A later ``as_of`` wins over an earlier one, in whatever order the messages arrive. One of the account's further DEA
-    numbers replaces the main one only if it is valid and the main one has lapsed. After a new DEA number, the earlier one
-    stays as a further number, unless it has lapsed.
+    ``number`` identifies the credential. If ``account_id`` is set, the credential belongs to that account from now on.
+    Without ``number``, the message applies to the credential that the account already has. ``expires_on`` is the first
+    day on which it is not valid. Data with a later ``as_of`` takes precedence, regardless of the order of arrival.
+
+    One of the account's additional DEA numbers replaces the primary one only if it is valid and the primary one has
+    lapsed. When a new DEA number arrives, the previous one is kept as an additional number, unless it has lapsed.
     """
 
     builds_on = "account_id"
@@ -68,7 +77,7 @@ class CredentialChanged(Message):
     as_of: Moment | None = None
 
     @model_validator(mode="after")
-    def _names_a_holder(self) -> CredentialChanged:
+    def _require_account_or_number(self) -> CredentialChanged:
         if self.account_id is None and self.number is None:
             raise ValueError("needs an account_id or a number")
         return self
@@ -80,7 +89,7 @@ class CredentialChanged(Message):
 
 
 class CspHolder(Part):
-    """Describe one holder of a CSP registration."""
+    """One holder of a CSP (state controlled substance) registration."""
 
     csp_number: Number
     name: Line
@@ -91,36 +100,39 @@ class CspHolder(Part):
 
 
 class PartlyReadHolder(CspHolder):
-    """A holder without the cells that could not be read. ``left_out`` names them."""
+    """A holder whose invalid fields were dropped. ``left_out`` names them."""
 
     left_out: tuple[str, ...] = Field(exclude=True)
 
 
-def _without_wrong_cells(given: object) -> object:
-    """Read a holder, and leave out wrong cells that do not decide whether the registration is valid."""
-    if not isinstance(given, dict):
-        return given
+def _drop_invalid_fields(raw_holder: object) -> object:
+    """Parse a holder, dropping any invalid fields that do not affect whether the registration is valid.
+
+    If that is not enough, return the input unchanged, so that normal validation rejects the roster with all its errors.
+    """
+    if not isinstance(raw_holder, dict):
+        return raw_holder
     try:
-        return CspHolder.model_validate(given)
+        return CspHolder.model_validate(raw_holder)
     except ValidationError as error:
-        wrong = {fault["loc"][0] for fault in error.errors()}
-    left_out = tuple(name for name in ("name", "email", "npi", "expires_on") if name in wrong)
-    rest = given | dict.fromkeys(left_out) | {"name": "-"}
+        invalid_fields = {fault["loc"][0] for fault in error.errors()}
+    left_out = tuple(name for name in ("name", "email", "npi", "expires_on") if name in invalid_fields)
+    cleaned = raw_holder | dict.fromkeys(left_out) | {"name": "-"}  # A name is required, so validate with a stand-in.
     try:
-        holder = CspHolder.model_validate(rest)
+        holder = CspHolder.model_validate(cleaned)
     except ValidationError:
-        return given  # the roster is refused, with all faults
+        return raw_holder
     if "expires_on" in left_out and holder.status == "active":
-        return given
-    name = "" if "name" in left_out else given["name"].strip()
+        return raw_holder
+    name = "" if "name" in left_out else raw_holder["name"].strip()
     return PartlyReadHolder.model_construct(**vars(holder) | {"name": name, "left_out": left_out})
 
 
 class CredentialRosterReceived(Message):
-    """The licensing system lists holders of CSP registrations (rule 5).
+    """The licensing system lists holders of CSP (state controlled substance) registrations (rule 5).
 
-    A long list arrives in several messages. A holder's status is stored even if ``name``, ``email`` or ``npi`` is wrong, or the
-    ``expires_on`` of a registration that has ended.
+    Split a long list into several messages. A holder's status is stored even if ``name``, ``email`` or ``npi`` is
+    invalid, or if ``expires_on`` is invalid for a registration that has ended.
     """
 
     rights = allow()
@@ -128,4 +140,4 @@ class CredentialRosterReceived(Message):
     returns = AppliedRoster
 
     as_of: Moment
-    holders: Annotated[tuple[Annotated[CspHolder, BeforeValidator(_without_wrong_cells)], ...], Items(5000, least=1)]
+    holders: Annotated[tuple[Annotated[CspHolder, BeforeValidator(_drop_invalid_fields)], ...], Items(5000, least=1)]

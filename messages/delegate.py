@@ -1,4 +1,9 @@
-"""Messages about links: a delegate may act for a supervisor (rules 7 and 23)."""
+"""Messages about delegate links. A link lets a delegate, such as a nurse, act on behalf of a supervisor (rules 7 and 23).
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
+the events that it publishes.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +16,9 @@ __all__ = ["DelegateConfirmed", "DelegateDecided", "DelegateLinked", "DelegateUn
 
 
 class DelegateLinked(Message):
-    """A delegate asks for a link to a supervisor, or the supervisor adds it.
+    """A delegate requests a link to a supervisor, or the supervisor adds it.
 
-    A link that a supervisor adds is approved at once (rule 23).
+    ``by`` says which of them is acting. A link that the supervisor adds is approved immediately (rule 23).
     """
 
     about = "delegate"
@@ -27,9 +32,10 @@ class DelegateLinked(Message):
 
 
 class DelegateDecided(Message):
-    """A supervisor approved or refused a delegate's request for a link (rules 7 and 23).
+    """A supervisor approves or rejects a delegate's request for a link (rules 7 and 23).
 
-    ``linked_id`` is the delegate's id in the list ``delegates``. It is needed only if two rows have one address.
+    ``linked_id`` is the delegate's ID in the list ``delegates``. It is required only if two rows have the same email
+    address.
     """
 
     about = "delegate"
@@ -45,10 +51,10 @@ class DelegateDecided(Message):
 
 
 class DelegateUnlinked(Message):
-    """A delegate or supervisor ends their link at once (rule 23).
+    """A delegate or supervisor ends their link immediately (rule 23).
 
-    The other side may be an applicant or a closed account. ``linked_id`` is its id in the list ``delegates``. Without it, all
-    links with these addresses end.
+    ``by`` says which of them is acting. The other party may be an applicant or a closed account, and ``linked_id`` is
+    that party's ID in the list ``delegates``. Without it, all links between these email addresses end.
     """
 
     about = "delegate"
@@ -65,7 +71,7 @@ class DelegateUnlinked(Message):
 
 
 class DelegateConfirmed(Message):
-    """A supervisor confirmed the whole list of delegates: the approved rows of the list ``delegates`` (rule 23)."""
+    """A supervisor confirms the complete roster of delegates: the approved rows of the list ``delegates`` (rule 23)."""
 
     about = "supervisor"
     rights = allow(supervisor="supervisor")

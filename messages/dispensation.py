@@ -1,11 +1,15 @@
-"""Messages about dispensed drugs, as an ASAP file or as records in JSON (rules 40–50).
+"""Messages that report dispensed drugs, as a file in ASAP (the pharmacies' standard format) or as JSON records (rules 40–50).
 
-A JSON record has the fields of ASAP 5.0. ``Asap`` names the ASAP field, and the same checks apply (``messages/asap/fields.csv``).
-Three things differ:
+A JSON record has the fields of ASAP 5.0. Each field's ``Asap`` annotation names its ASAP counterpart, and the same checks
+apply (``messages/asap/fields.csv``). There are three differences:
 
-* PRE09 is left out, because ASAP 5.0 withdrew it.
-* AIR09 to AIR11 are left out, because ``pharmacist`` and the persons in ``additional`` give the same facts.
-* Rare fields are in ``details``, so that ordinary records are processed faster.
+* PRE09 is omitted, because ASAP 5.0 withdrew it.
+* AIR09 to AIR11 are omitted, because ``pharmacist`` and the people in ``additional`` carry the same information.
+* Rarely used fields are nested in ``details``, so that ordinary records are processed faster.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
+the events that it publishes; ``returns`` is the type of the reply's result.
 """
 
 from __future__ import annotations
@@ -68,7 +72,7 @@ _ZERO_DAYS_MAX = 366  # as in a file (check R12)
 
 
 class DispensationFileSubmitted(Message):
-    """A sender submits an ASAP file as it is."""
+    """A sender submits an ASAP file. The message body is the file itself."""
 
     content_type: ClassVar[str] = ASAP
     rights = allow()
@@ -84,10 +88,11 @@ class DispensationFileSubmitted(Message):
 
 
 class DispensationFileUploaded(Message):
-    """The contact of a pharmacy submits an ASAP file through a portal, for their own pharmacies only (rule 61).
+    """A pharmacy's contact submits an ASAP file through a portal, for their own pharmacies only (rule 61).
 
-    ``contact`` is that person's e-mail address, and ``content`` the file in Base64. A file that ``is_from_form`` counts as
-    made when it is received, and takes effect whole or not at all (rule 49).
+    ``contact`` is that person's email address, and ``content`` is the file in Base64. Set ``is_from_form`` for a file
+    that was generated from a web form. It is then dated when it is received, and is accepted or rejected as a whole (rule
+    49).
     """
 
     model_config = ConfigDict(val_json_bytes="base64", ser_json_bytes="base64")
@@ -110,7 +115,10 @@ _Fault = Annotated[str, Field(max_length=FAULT_LENGTH_MAX, pattern=r"^[^\x00-\x1
 
 
 class DispensationUploadsDelayed(Message):
-    """An SFTP server or a portal says what needs an operator, such as late uploads. A zero or a missing field ends that alert."""
+    """An SFTP server or a portal raises operator alerts, for example about delayed uploads.
+
+    ``complete_files`` and ``unfinished_files`` count the delayed uploads. A zero or an omitted field clears that alert.
+    """
 
     about = "server"
     rights = allow()
@@ -119,16 +127,16 @@ class DispensationUploadsDelayed(Message):
     server: Annotated[str, Field(pattern=r"^[A-Za-z0-9._-]{1,255}$")]
     complete_files: Annotated[int, Field(ge=0, le=1_000_000_000)]
     unfinished_files: Annotated[int, Field(ge=0, le=1_000_000_000)]
-    disk_fault: _Fault | None = Field(None, description="Why it has no room for uploads. Repeat it every 20 seconds.")
-    server_fault: _Fault | None = Field(None, description="What else is wrong with it. Repeat it every 20 seconds.")
-    end_cause: _Fault | None = Field(None, description="Why it is ending by itself.")
+    disk_fault: _Fault | None = Field(None, description="Why there is no space for uploads. Resend every 20 seconds.")
+    server_fault: _Fault | None = Field(None, description="Any other failure of the server. Resend every 20 seconds.")
+    end_cause: _Fault | None = Field(None, description="Why the server is shutting itself down.")
 
 
 class DispensationZeroReported(Message):
-    """A pharmacy dispensed nothing on some days (rule 42).
+    """A pharmacy submits a zero report: it dispensed nothing in a period (rule 42).
 
-    Both days belong to the period. A portal names the person in ``contact``, who must be this pharmacy's contact.
-    A report that ``is_from_form`` is refused if a stored fill has one of its days as its date filled.
+    The period includes both ``from_on`` and ``to_on``. A portal sets ``contact`` to the user, who must be this pharmacy's
+    contact. With ``is_from_form``, the report is rejected if a stored record was filled within the period.
     """
 
     about = "dispenser"
@@ -150,7 +158,7 @@ class DispensationZeroReported(Message):
 
     @field_validator("to_on")
     @classmethod
-    def _ends_within_a_year(cls, to_on: date, info: ValidationInfo) -> date:
+    def _check_period_length(cls, to_on: date, info: ValidationInfo) -> date:
         days = (to_on - info.data.get("from_on", to_on)).days + 1
         if days < 1:
             raise ValueError("must not be before the first day")
@@ -160,7 +168,7 @@ class DispensationZeroReported(Message):
 
 
 class Dispenser(Part):
-    """Identify the pharmacy or dispensing practitioner (ASAP PHA). At least one of the three numbers is needed."""
+    """The pharmacy or dispensing practitioner (ASAP PHA). At least one of ``dea``, ``npi`` and ``ncpdp`` is required."""
 
     dea: Annotated[Text | None, Asap("PHA03")] = None
     npi: Annotated[Text | None, Asap("PHA01")] = None
@@ -170,7 +178,7 @@ class Dispenser(Part):
 
 
 class Patient(Part):
-    """Describe the patient, or the animal and its owner (ASAP PAT). Patients from abroad (``country``) need no address."""
+    """The patient, or an animal and its owner (ASAP PAT). A patient from abroad (``country``) needs no address."""
 
     last_name: Annotated[Text, Asap("PAT07")]
     first_name: Annotated[Text, Asap("PAT08")]
@@ -196,7 +204,7 @@ class Patient(Part):
 
 
 class Prescriber(Part):
-    """Describe the prescriber (ASAP PRE)."""
+    """The prescriber (ASAP PRE)."""
 
     npi: Annotated[Text | None, Asap("PRE01")] = None
     dea: Annotated[Text | None, Asap("PRE02")] = None
@@ -211,7 +219,11 @@ class Prescriber(Part):
 
 
 class Record(Part):
-    """Describe one dispensing. It has the fields of the ASAP segments PHA, PAT, DSP, PRE, CDI and AIR (rule 45)."""
+    """One dispensation, with the fields of the ASAP segments PHA, PAT, DSP, PRE, CDI and AIR (rule 45).
+
+    ``product_qualifier`` is the type of ``product_id``: 01 for a National Drug Code (NDC), or 06 for a compound.
+    ``fill_number`` is 0 for the original fill. ``origin`` is how the prescription reached the pharmacy.
+    """
 
     status: Annotated[Literal["new", "revise", "void"], ANY_CASE, Asap("DSP01")] = "new"
     dispenser: Dispenser
@@ -239,7 +251,7 @@ class Record(Part):
 
 
 class DispensationRecordSubmitted(Message, Record):
-    """A sender submits one dispensing record in JSON."""
+    """A sender submits one dispensation record in JSON."""
 
     rights = allow()
     refusals = codes("dispenser_unknown", *RECORD_CHECKS)
@@ -253,10 +265,11 @@ class DispensationRecordSubmitted(Message, Record):
 
 
 class DispensationRecordsSubmitted(Message):
-    """A sender submits several dispensing records in JSON (rule 45).
+    """A sender submits several dispensation records in JSON (rule 45).
 
-    ``transaction`` has the same purpose as TH02 in a file. A second transaction of the sender with the same number changes
-    nothing. ``created_at`` has the same purpose as TH05 and TH06. Records take effect in the order of this time (rule 49).
+    ``transaction`` is the control number, like TH02 in a file. A second transaction from the same sender with the same
+    number changes nothing. ``created_at`` corresponds to TH05 and TH06, and records take effect in the order of this time
+    (rule 49).
     """
 
     about = "transaction"
@@ -272,9 +285,10 @@ class DispensationRecordsSubmitted(Message):
 
 
 class DispensationListRequested(Message):
-    """A sender reads its own submissions, the records that need a correction, or the days without a report (rules 42, 47).
+    """A sender lists its own submissions, the records that need correction, or unreported days (rules 42, 47).
 
-    The answer is ``messages.list.ListPage``. It names no patient, so it is not encrypted.
+    ``only`` selects one row by ID, and ``after`` is the ``next`` cursor of the previous page. The result is a
+    ``messages.list.ListPage``. It identifies no patient, so it is not encrypted.
     """
 
     about = "list"

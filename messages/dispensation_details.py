@@ -1,4 +1,8 @@
-"""The rare fields of a JSON record, and the type that links a field to its ASAP field."""
+"""Define the rarely used fields of a JSON dispensation record, and the annotation that links a field to its ASAP field.
+
+ASAP is the pharmacies' standard file format, in which PAT24 is field 24 of the patient segment. A ``Part`` is a nested
+model.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +19,7 @@ Code = Annotated[
     str,
     Format(r"^[0-9]{2}$", "must be a code of two digits, like 01", tolerated=r"^[ \xa0]{0,20}[0-9]{0,2}[ \xa0]{0,20}$"),
 ]
+"""A two-digit code from one of ASAP's code lists."""
 Text = Annotated[
     str,
     StringConstraints(max_length=200),
@@ -33,26 +38,27 @@ Sig = Annotated[
         tolerated=r"^[^\x00-\x1f\x7f]*$",
     ),
 ]
+"""The directions for use, as written on the prescription."""
 Time = Annotated[str, Format(r"^([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z$", "must be a time in UTC like 14:30:00Z")]
 """A time of day in UTC, in the format of ASAP 5.0 (TM)."""
 WHOLE = BeforeValidator(lambda value: int(value) if isinstance(value, float) and value.is_integer() else value)
-"""Takes 30.0 for 30, as JSON Schema does."""
+"""Accepts 30.0 as the integer 30, as JSON Schema does."""
 Amount = Annotated[Decimal, Field(ge=0, max_digits=11, strict=False)]
 Quantity = Annotated[Decimal, Field(gt=0, max_digits=11, strict=False)]
 
 
 @dataclass(frozen=True, slots=True)
 class Asap:
-    """Name the ASAP field of a JSON field.
+    """An annotation that names the ASAP field of a JSON field.
 
-    A part that is used in several places lists the ASAP fields of all its own fields, in their order.
+    For a nested model that is used in several places, it lists the ASAP fields of all that model's fields, in order.
     """
 
     names: str
 
 
 class DispenserDetails(Part):
-    """Give the address and type of the dispenser."""
+    """The dispenser's address and type."""
 
     address: Annotated[Text | None, Asap("PHA05")] = None
     address_2: Annotated[Text | None, Asap("PHA06")] = None
@@ -68,14 +74,14 @@ class DispenserDetails(Part):
 
 
 class Alias(Part):
-    """Give another name of the patient."""
+    """Another name of the patient."""
 
     last_name: Annotated[Text | None, Asap("PAT24")] = None
     first_name: Annotated[Text | None, Asap("PAT25")] = None
 
 
 class AdditionalId(Part):
-    """Give a second identifier of the patient."""
+    """A second identifier of the patient."""
 
     jurisdiction: Annotated[Text | None, Asap("PAT04")] = None
     qualifier: Annotated[Code | None, Asap("PAT05")] = None
@@ -83,7 +89,7 @@ class AdditionalId(Part):
 
 
 class PatientDetails(Part):
-    """Give more facts about the patient or the animal."""
+    """Additional information about the patient or the animal."""
 
     alias: Alias | None = None
     additional_id: AdditionalId | None = None
@@ -94,7 +100,7 @@ class PatientDetails(Part):
 
 
 class PrescriberDetails(Part):
-    """Give the address of the prescriber."""
+    """The prescriber's address."""
 
     address: Annotated[Text | None, Asap("PRE11")] = None
     address_2: Annotated[Text | None, Asap("PRE12")] = None
@@ -104,7 +110,7 @@ class PrescriberDetails(Part):
 
 
 class Ingredient(Part):
-    """Describe one ingredient of a compound (ASAP CDI). ``number`` counts 1, 2, 3."""
+    """One ingredient of a compound (ASAP CDI). ``number`` is its position, starting at 1."""
 
     number: Annotated[int, Field(ge=0, le=99), WHOLE, Asap("CDI01")]
     product_qualifier: Annotated[Code, Asap("CDI02")] = "01"
@@ -115,7 +121,7 @@ class Ingredient(Part):
 
 
 class Pharmacist(Part):
-    """Identify the pharmacist who filled the prescription."""
+    """The pharmacist who filled the prescription."""
 
     npi: Annotated[Text | None, Asap("DSP14")] = None
     license_number: Annotated[Text | None, Asap("DSP15")] = None
@@ -124,35 +130,35 @@ class Pharmacist(Part):
 
 
 class RxNorm(Part):
-    """Identify the product by its RxNorm code."""
+    """The product's RxNorm code."""
 
     qualifier: Annotated[Text | None, Asap("DSP18")] = None
     code: Annotated[Text | None, Asap("DSP19")] = None
 
 
 class ElectronicPrescription(Part):
-    """Identify the electronic prescription."""
+    """The identifiers of the electronic prescription."""
 
     reference_number: Annotated[Text | None, Asap("DSP20")] = None
     order_number: Annotated[Text | None, Asap("DSP21")] = None
 
 
 class Remaining(Part):
-    """Give the quantity that is left on the prescription."""
+    """The quantity that remains on the prescription."""
 
     quantity: Annotated[Amount | None, Asap("DSP29")] = None
     dosage_units: Annotated[Code | None, Asap("DSP30")] = None
 
 
 class AdditionalPayment(Part):
-    """Describe a second way of payment."""
+    """A second method of payment."""
 
     type: Annotated[Code | None, Asap("DSP32")] = None
     discount_card: Annotated[Code | None, Asap("DSP33")] = None
 
 
 class Details(Part):
-    """Give more facts about the dispensing: pharmacist, times, electronic prescription, payment."""
+    """Additional information about the dispensation: pharmacist, times, electronic prescription and payment."""
 
     pharmacist: Pharmacist | None = None
     written_time: Annotated[Time | None, Asap("DSP26")] = None
@@ -169,7 +175,7 @@ class Details(Part):
 
 
 class Carrier(Part):
-    """Identify the person who picked up or dropped off the prescription."""
+    """The person who picked up or dropped off the prescription."""
 
     id_jurisdiction: Text | None = None
     id_qualifier: Code | None = None
@@ -191,7 +197,7 @@ _DROPPED_OFF = Asap("AIR20 AIR21 AIR22 AIR23 AIR24 AIR25 AIR26 AIR27 AIR28 AIR29
 
 
 class Additional(Part):
-    """Give the serial number of the form, and who dropped off and picked up the prescription (ASAP AIR)."""
+    """The prescription form's serial number, and who dropped off and picked up the prescription (ASAP AIR)."""
 
     serial_jurisdiction: Annotated[Text | None, Asap("AIR01")] = None
     serial_number: Annotated[Text | None, Asap("AIR02")] = None

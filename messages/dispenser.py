@@ -1,4 +1,13 @@
-"""Messages about dispensers: who must report, through which senders, and who is exempt (rules 40–43 and 61)."""
+"""Messages about dispensers (pharmacies and dispensing practitioners): who must report, and who is exempt (rules 40–43, 61).
+
+A sender, or submitter, is the broker user that publishes a dispenser's records. A contact is a person who gets its
+emails.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
+``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
+the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -65,11 +74,11 @@ Excused = Literal[Exempt, "temporarily_closed"]
 """Why a dispenser need not report for some time."""
 
 FURTHER_CONTACTS_MAX: Final = 9
-"""Each contact gets an e-mail for each file."""
+"""The limit is low, because each contact gets an email for each file."""
 
 
-class _OfRegister(Message):
-    """A change of the register. A portal must name the ``administrator``. Without one, the sender acts itself."""
+class _RegistryChange(Message):
+    """A change to the list of dispensers. A portal must set ``administrator``; otherwise the sender itself acts."""
 
     rights = allow(administrator="administrator")
     sender_may_act = True
@@ -78,7 +87,7 @@ class _OfRegister(Message):
     administrator: Email | None = None
 
 
-class AboutDispenser(_OfRegister):
+class AboutDispenser(_RegistryChange):
     """The base class of messages about a registered dispenser."""
 
     builds_on = "dispenser"
@@ -88,8 +97,8 @@ class AboutDispenser(_OfRegister):
     dispenser: Number
 
 
-class _Particulars(_OfRegister):
-    """What the register says of a dispenser."""
+class _DispenserData(_RegistryChange):
+    """The registered data of a dispenser."""
 
     refusals = codes("number_taken", "own_contact")
 
@@ -104,19 +113,20 @@ class _Particulars(_OfRegister):
     contact_phone: OrBlank[Phone] = None
 
     @model_validator(mode="after")
-    def _has_a_number(self) -> Self:
+    def _require_an_identifier(self) -> Self:
         if not (self.dea or self.npi or self.ncpdp):
             raise ValueError("needs at least one of dea, npi and ncpdp")
         return self
 
 
-class DispenserRegistered(_Particulars):
-    """A dispenser is new, or its data changed (rules 42 and 61).
+class DispenserRegistered(_DispenserData):
+    """A dispenser is registered, or its data is replaced (rules 42 and 61).
 
-    The message replaces all data of a dispenser that has any of its numbers, but ``further_contacts`` stay if the field is left
-    out. ``submitters`` are the broker users that may send records for the dispenser. If the list is empty, nobody may. Only
-    logins from ``pmp publishers add`` stay.
-    ``facility`` decides about exemptions (rule 43). With ``is_new``, a number that is registered already is refused.
+    The message replaces all data of a dispenser that has any of its identifiers, except that ``further_contacts``
+    (additional contacts) are kept if the field is omitted. ``submitters`` are the broker users that may send records for
+    the dispenser. If the list is empty, nobody may; only logins from ``pmp publishers add`` are kept.
+
+    ``facility`` determines exemptions (rule 43). With ``is_new``, an identifier that is already registered is rejected.
     """
 
     events = publishes("dispenser.registered")
@@ -131,11 +141,11 @@ class DispenserRegistered(_Particulars):
         return self.dea or self.npi or self.ncpdp
 
 
-class DispenserChanged(_Particulars, AboutDispenser):
-    """The name, numbers or contacts of a dispenser changed.
+class DispenserChanged(_DispenserData, AboutDispenser):
+    """A dispenser's name, identifiers or contacts changed.
 
-    Its submitters stay, and so do ``further_contacts`` if the field is left out. A closing stays unless the dispenser
-    ``reopens``, which also cancels one that is yet to come.
+    Its submitters are kept, and so are ``further_contacts`` if the field is omitted. A closed dispenser stays closed
+    unless ``reopens`` is set, which also cancels a future closing.
     """
 
     events = publishes("dispenser.registered")
@@ -148,7 +158,7 @@ class DispenserChanged(_Particulars, AboutDispenser):
 
 
 class DispenserSenderDecided(AboutDispenser):
-    """One broker user may report for a dispenser from now on, or no longer (rule 61)."""
+    """A broker user is granted or denied permission to report for a dispenser (rule 61)."""
 
     refusals = codes(sender_unknown=("No broker user of this name may send records.", "Check the name."))
     sample = '{"dispenser": "AB1234563", "sender": "gateway", "is_allowed": true}'
@@ -157,10 +167,10 @@ class DispenserSenderDecided(AboutDispenser):
     is_allowed: bool
 
 
-class DispenserSenderContactSet(_OfRegister):
-    """An address gets the reports on a sender's files that would reach nobody else (rule 47).
+class DispenserSenderContactSet(_RegistryChange):
+    """Set the fallback email address for the status reports on a sender's files (rule 47).
 
-    Without ``contact_email``, the sender has no such address any more.
+    It receives the reports that would reach nobody else. Omit ``contact_email`` to remove the address.
     """
 
     about = "sender"
@@ -172,13 +182,14 @@ class DispenserSenderContactSet(_OfRegister):
 
 
 Problem = Literal["records", "failed_file", "missing_days"]
-"""What an open error is about: rejected records, a file that failed completely, or overdue days that were skipped."""
+"""The type of an open error: rejected records, a file that failed completely, or overdue days that were skipped."""
 
 
 class ErrorsOfFile(Part):
-    """The open errors of one pharmacy in one file, as the list ``uncorrected_files`` names them.
+    """The open errors of one pharmacy in one file, as identified in the list ``uncorrected_files``.
 
-    Without ``problem``, all of them are meant.
+    ``file`` is the file's ID, and ``number`` is the pharmacy's identifier. Omit ``problem`` to select errors of every
+    type.
     """
 
     file: Annotated[int, Field(ge=1, lt=1 << 62)]
@@ -186,11 +197,12 @@ class ErrorsOfFile(Part):
     problem: Problem | None = None
 
 
-class DispenserErrorsClosed(_OfRegister):
-    """Records in error need no correction any more (rule 47). They stay out of all histories.
+class DispenserErrorsClosed(_RegistryChange):
+    """Open errors are closed without a correction (rule 47). The rejected records appear in no patient report.
 
-    This also ends the reminders of a failed file or of missing days, but patient reports keep naming those days. With
-    ``nothing_dispensed``, the message instead records a zero report for the missing days, even if their reminders have ended.
+    This also stops the reminders about a failed file or missing days, but patient reports still mention those days. With
+    ``nothing_dispensed``, the message instead records a zero report for the missing days, even if their reminders have
+    stopped.
     """
 
     about = ""
@@ -221,10 +233,10 @@ class DispenserErrorDismissed(Message):
 
 
 class DispenserExemptionDeclared(AboutDispenser):
-    """A dispenser does not have to report for some time (rule 43).
+    """A dispenser is exempt from reporting for a period (rule 43).
 
-    Both days belong to the exemption. Without ``to_on`` it lasts until it is ended. ``temporarily_closed`` needs ``to_on``,
-    and makes no record exempt.
+    The period includes both ``from_on`` and ``to_on``. Without ``to_on``, it lasts until it is ended.
+    ``temporarily_closed`` requires ``to_on``, and does not exempt any record.
     """
 
     events = publishes("dispenser.exemption_declared")
@@ -234,7 +246,7 @@ class DispenserExemptionDeclared(AboutDispenser):
     to_on: OrBlank[Day] = None
 
     @model_validator(mode="after")
-    def _ends_after_it_begins(self) -> DispenserExemptionDeclared:
+    def _check_period(self) -> DispenserExemptionDeclared:
         if self.to_on is not None and self.to_on < self.from_on:
             raise ValueError("ends before it begins (to_on, from_on)")
         if self.to_on is None and self.exemption == "temporarily_closed":
@@ -243,9 +255,9 @@ class DispenserExemptionDeclared(AboutDispenser):
 
 
 class DispenserExemptionEnded(AboutDispenser):
-    """The exemption of a dispenser ends on a day.
+    """A dispenser's exemption ends.
 
-    The dispenser is still exempt on that day.
+    ``ended_on`` is the last day on which the dispenser is exempt.
     """
 
     refusals = codes("no_exemption")
@@ -255,10 +267,10 @@ class DispenserExemptionEnded(AboutDispenser):
 
 
 class DispenserClosed(AboutDispenser):
-    """A dispenser closes on a day.
+    """A dispenser closes.
 
-    Reports are expected up to that day. Later reports are still stored. With ``stops_reminders``, nobody is asked for the
-    missing ones any more. Only an ``administrator`` can correct a closing day that has passed.
+    Submissions are expected through ``closed_on``, and later ones are still stored. ``stops_reminders`` ends the
+    reminders about missing submissions. Only an ``administrator`` can correct a closing date that has passed.
     """
 
     refusals = codes("closed_before", "in_the_future")

@@ -1,7 +1,7 @@
-"""The AMQP properties of a message as plain values.
+"""Hold a message's body and its AMQP properties as plain values.
 
-We use AMQP's own properties, so a portal in any language needs no special format. They match CloudEvents: id = message_id,
-type = kind, source = sender, time = sent_at.
+Only standard AMQP properties are used, so a client in any language needs no special wrapper. They correspond to
+CloudEvents attributes: ``message_id`` is id, ``kind`` is type, ``sender`` is source, and ``sent_at`` is time.
 """
 
 from __future__ import annotations
@@ -15,20 +15,20 @@ from typing import NamedTuple
 JSON = "application/json"
 ASAP = "text/x-asap"
 BYTES = "application/octet-stream"
-"""The HTTP entrance takes this for the type of the kind, because generated clients know no other type for a file."""
+"""The HTTP API accepts this as any message's content type, because generated clients send files with no other type."""
 UNKNOWN_SENDER = "unknown sender"
 """The sender of messages without ``user_id``. Only ``user_id`` is certain, because RabbitMQ checks it."""
 MESSAGE_ID_BYTES_MAX = 255
 """AMQP's limit for a short string, in UTF-8."""
 BEGINNING_BYTES = 4096
-"""The part of a body that is stored if the body is too large to be processed."""
+"""How much of a body is stored if it is too large to be processed."""
 
 Key = tuple[str, str]
-"""Sender and message id. Together they identify a message."""
+"""Sender and message ID. Together they identify a message."""
 
 
 class Whole(NamedTuple):
-    """Store the size and digest of a body as it was sent."""
+    """The size and digest of a body as it was sent. They are kept when the body itself is not."""
 
     size: int
     digest: str
@@ -44,6 +44,7 @@ class Envelope:
 
     message_id: str
     kind: str
+    """The message type, such as ``ticket.opened``."""
     sender: str
     body: bytes
     content_type: str = JSON
@@ -54,11 +55,13 @@ class Envelope:
     reply_to: str = ""
     file_name: str = ""
     has_own_id: bool = True
+    """False if the sender gave no ``message_id``, so that it was derived from the content."""
     original_id: str = ""
+    """The sender's ID, if ``message_id`` had to be changed because another message already had it."""
     whole: Whole | None = None
-    """Set if ``body`` is not the body that was sent, but only its beginning, sealed or empty."""
+    """Set if ``body`` is no longer the original, because it was truncated, encrypted or removed."""
     sealed_with: str = ""
-    """The id of the key with which ``body`` is sealed. Empty if ``body`` is readable."""
+    """The ID of the key with which ``body`` is encrypted. Empty if it is not encrypted."""
 
     @property
     def size(self) -> int:
@@ -67,31 +70,31 @@ class Envelope:
 
     @property
     def key(self) -> Key:
-        """Return what identifies the message: its sender and id."""
+        """Return what identifies the message: its sender and ID."""
         return self.sender, self.message_id
 
     @property
     def own_id(self) -> str:
-        """Return the id that the sender gave. The answer refers to it. Empty if the sender gave none."""
+        """Return the ID that the sender gave, which the reply refers to. Empty if the sender gave none."""
         return (self.original_id or self.message_id) if self.has_own_id else ""
 
     def digest(self) -> str:
-        """Return the digest of the content. It shows whether two messages with the same id are the same."""
+        """Return the digest of the content. It shows whether two messages with the same ID are the same."""
         return digest_of(self.body, self.kind) if self.whole is None else self.whole.digest
 
     def with_derived_id(self) -> Envelope:
-        """Give a message without ``message_id`` an id that is computed from its content, so that it can be stored."""
+        """Give a message without ``message_id`` an ID that is computed from its content, so that it can be stored."""
         content = f"{self.sender}\0{self.kind}\0{self.sent_at}\0{self.digest()}"
         return replace(self, message_id=f"none:{hashlib.sha256(content.encode()).hexdigest()[:32]}", has_own_id=False)
 
     def with_reused_id(self) -> Envelope:
-        """Change the id of a message if another message already has it, so that both can be stored."""
+        """Change the ID of a message if another message already has it, so that both can be stored."""
         return replace(self, message_id=f"{self.message_id}#{self.digest()}", original_id=self.own_id)
 
     def properties_json(self) -> str:
         """Return all properties as JSON, without the body. ``from_properties`` reads them."""
         is_changed = self.whole is not None or self.sealed_with
-        changed = {"whole": self.whole, "sealed_with": self.sealed_with} if is_changed else {}
+        body_properties = {"whole": self.whole, "sealed_with": self.sealed_with} if is_changed else {}
         return json.dumps(
             {
                 "content_type": self.content_type,
@@ -103,7 +106,7 @@ class Envelope:
                 "file_name": self.file_name,
                 "has_own_id": self.has_own_id,
                 "original_id": self.original_id,
-                **changed,
+                **body_properties,
             },
             separators=(",", ":"),
         )
@@ -111,10 +114,10 @@ class Envelope:
     @classmethod
     def from_properties(cls, *, message_id: str, kind: str, sender: str, properties: str, body: bytes) -> Envelope:
         """Return the envelope that ``properties_json`` wrote."""
-        kept = json.loads(properties)
-        sent_at = kept.pop("sent_at")
-        kept.pop("traceparent", None)  # earlier versions stored it
-        whole = kept.pop("whole", None)
+        fields = json.loads(properties)
+        sent_at = fields.pop("sent_at")
+        fields.pop("traceparent", None)  # earlier versions stored it
+        whole = fields.pop("whole", None)
         return cls(
             message_id=message_id,
             kind=kind,
@@ -122,7 +125,7 @@ class Envelope:
             body=body,
             sent_at=datetime.fromisoformat(sent_at) if sent_at else None,
             whole=Whole(*whole) if whole else None,
-            **kept,
+            **fields,
         )
 
 

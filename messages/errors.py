@@ -1,23 +1,23 @@
-"""All errors of this system.
+"""Define all exceptions that this system raises on purpose.
 
-* ``Permanent``: The message is refused if its sender is known. Otherwise it becomes a dead letter. The sender learns why.
+* ``Permanent``: A retry cannot help. The message is rejected with the reason, or dead-lettered if its sender is unknown.
     * ``Malformed``: The body does not match its content type.
-    * ``UnknownKind``: There is no kind with this name.
-    * ``Invalid``: A field does not fit the kind.
-    * ``NotAuthorised``: This sender may not send this (rule 61).
-    * ``RecipientRefused``: The mail server refuses this address for good.
-* ``Transient``: We wait and try again. No message becomes a dead letter.
+    * ``UnknownKind``: There is no message type with this name.
+    * ``Invalid``: A field fails validation.
+    * ``NotAuthorised``: This sender may not send this message (rule 61).
+    * ``RecipientRefused``: The mail server permanently rejects this address.
+* ``Transient``: A service is unavailable. The work is retried later, and no message is dead-lettered.
     * ``StoreAway``: The database is down, locked, full or restarting.
-        * ``StoreTooSlow``: It answers, but a statement took too long. A message that repeats this alone has failed.
-        * ``StoreFull``: Its disk has no space left.
-    * ``BrokerAway``: RabbitMQ is down or does not answer.
-    * ``MailerMisconfigured``: The mail server refuses our login (454, 530, 535). Sending pauses.
-* ``Misconfigured``: The process does not start (exit code 78).
+        * ``StoreTooSlow``: A statement timed out. A message that does so again when it runs alone counts as failed.
+        * ``StoreFull``: The database's disk is full.
+    * ``BrokerAway``: RabbitMQ is down or does not respond.
+    * ``MailerMisconfigured``: The mail server rejects our login (454, 530, 535). Sending pauses.
+* ``Misconfigured``: The process cannot start (exit code 78).
     * ``StoreUnusable``: The database file is damaged. Running processes stop, too.
 
-Any other exception is a bug. The message is tried again, the error is logged, and then the message becomes a dead letter.
+Any other exception is a bug. The message is retried, the error is logged, and then the message is dead-lettered.
 
-The text of an error contains ids and field names, but never values of a message. They may be personal.
+An error's text contains IDs and field names, but never values from a message, because they may be personal data.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class FieldFault:
-    """Describe one field at fault: its path (``applicant.email``), a fixed code, and a sentence without the value."""
+    """A validation error: the field's path (``applicant.email``), a stable code, and a text that omits the value."""
 
     field: str
     code: str
@@ -65,7 +65,7 @@ class Permanent(PmpError):
     Args:
         code: For programs, such as ``unknown_kind``. It never changes.
         text: One sentence for a person, without values.
-        field: The path of the field at fault (``applicant.email``). None if it is the whole message.
+        field: The path of the invalid field (``applicant.email``). None if it is the whole message.
     """
 
     code = "permanent"
@@ -86,13 +86,13 @@ class Malformed(Permanent):
 
 
 class UnknownKind(Permanent):
-    """There is no kind with this name."""
+    """There is no message type with this name."""
 
     code = "unknown_kind"
 
 
 class Invalid(Permanent):
-    """The message does not fit its kind. ``faults`` lists all fields at fault, without values."""
+    """The message fails validation. ``faults`` lists every invalid field, without its value."""
 
     code = "invalid"
 
@@ -108,13 +108,13 @@ class NotAuthorised(Permanent):
 
 
 class RecipientRefused(Permanent):
-    """The mail server refused the address for good (5yz), or the address is not possible."""
+    """The mail server permanently rejected the address (5xx), or the address is invalid."""
 
     code = "recipient_refused"
 
 
 class Transient(PmpError):
-    """A service is away. Wait and try again. No message becomes a dead letter because of it."""
+    """A service is unavailable. The work is retried later, and no message is dead-lettered because of it."""
 
 
 class StoreAway(Transient):
@@ -122,7 +122,7 @@ class StoreAway(Transient):
 
 
 class StoreTooSlow(StoreAway):
-    """The database answers, but a statement took too long, and not because of a lock. The work itself may be the cause."""
+    """The database responds, but a statement took too long, and not because of a lock. The work itself may be the cause."""
 
 
 class StoreFull(StoreAway):
@@ -138,7 +138,7 @@ class BrokerAway(Transient):
 
 
 class Unanswered(BrokerAway):
-    """RabbitMQ has confirmed a message, but the workers' answer did not come in time."""
+    """RabbitMQ confirmed a message, but the workers' reply did not arrive in time."""
 
 
 class MailerMisconfigured(Transient):

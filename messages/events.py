@@ -1,4 +1,4 @@
-"""The events that this system sends, with their fields: those of ``events.toml``, and those that a model describes."""
+"""List the events that this system publishes, with their fields. They are defined in ``events.toml`` or by message models."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from messages.errors import Misconfigured
 from messages.message import Message, declared, kinds
 
 OF_SWEEPS = frozenset({"account.reinstated", "account.suspended", "conduct.reported", "registration.expired"})
-"""The events that sweeps send. They have no model that could name them."""
+"""The events that scheduled jobs publish. These jobs have no message model that could declare them."""
 
 
 @cache
@@ -23,15 +23,20 @@ def events() -> Mapping[str, Mapping[str, str]]:
         Misconfigured: an event has two descriptions.
     """
     families = tomllib.loads(resources.files(__package__).joinpath("events.toml").read_text("utf-8"))
-    found = {f"{family}.{name}": fields for family, some in families.items() for name, fields in some.items()}
+    fields_by_event = {
+        f"{family}.{name}": fields
+        for family, family_events in families.items()
+        for name, fields in family_events.items()
+    }
     for model in kinds().values():
         for name, fields in _declared_by(model).items():
-            if fields is not None and found.setdefault(name, fields) != fields:
+            if fields is not None and fields_by_event.setdefault(name, fields) != fields:
                 raise Misconfigured(f"The event {name} is described twice. Keep the one in messages/events.toml.")
-    return MappingProxyType(dict(sorted(found.items())))
+    return MappingProxyType(dict(sorted(fields_by_event.items())))
 
 
 def _declared_by(model: type[Message]) -> Mapping[str, Mapping[str, str] | None]:
+    """Return a model's events by full name. The fields are None for an event that is described elsewhere."""
     return {
         name if fields is None else f"{model.family}.{name}": fields
         for name, fields in declared(model, "events").items()

@@ -1,7 +1,8 @@
-"""Define the columns of a table of fills, which ``pmp import`` reads and ``pmp export`` writes.
+"""Define the columns of a table of fills (dispensation records), which ``pmp import`` reads and ``pmp export`` writes.
 
-A column has the name of its JSON field, such as ``patient.last_name``. A row becomes the segments of ASAP 5.0, so one reader
-checks fills from tables and from files.
+A column is named after its JSON field, such as ``patient.last_name``. Each row is converted to ASAP 5.0, the pharmacies'
+file format, so that the same code validates tables and files. An ASAP record consists of the segments PHA (pharmacy), PAT
+(patient), DSP (dispensation), PRE (prescriber), CDI (ingredient of a compound) and AIR (additional information).
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ from messages.values.typed import read_date
 INGREDIENTS: Final = "ingredients"
 """The ingredients of a compound, as the JSON list that a record has."""
 EXEMPTION: Final = "exemption"
-"""Why the fill need not have been reported (rule 43), if the register cannot tell."""
+"""Why the fill was exempt from reporting (rule 43), if the list of dispensers does not show it."""
 EXTRACTED_AT: Final = "extracted_at"
-"""When the earlier system wrote the row. Refused records of ASAP files have it, so that they keep their place in the order."""
+"""When the previous system exported the row. Rejected records of ASAP files carry it, to keep their order."""
 AS_IS: Final = "as_is"
-"""With ``true``, short numbers are what the pharmacy reported, and no spreadsheet has cut their zeros."""
+"""If ``true``, short numbers are what the pharmacy reported, and were not damaged by a spreadsheet."""
 
 FIELDS: Mapping[str, str] = MappingProxyType(
     {column: field for field, column in JSON_NAMES.items() if not field.startswith("CDI")}
@@ -44,9 +45,16 @@ INGREDIENT_FIELDS: Mapping[str, str] = MappingProxyType(
     {name.rpartition(".")[2]: field for field, name in JSON_NAMES.items() if field.startswith("CDI0")}
 )
 REQUIRED: Final = (
-    "prescription_number", "filled_on", "fill_number", "quantity", "days_supply", "product_id", "patient.last_name",
-    "patient.first_name", "patient.date_of_birth",
-)  # fmt: skip
+    "prescription_number",
+    "filled_on",
+    "fill_number",
+    "quantity",
+    "days_supply",
+    "product_id",
+    "patient.last_name",
+    "patient.first_name",
+    "patient.date_of_birth",
+)
 OPTIONAL: Final = (
     *(column for column in FIELDS if column not in REQUIRED),
     INGREDIENTS,
@@ -60,28 +68,35 @@ STATUSES: Mapping[str, str] = MappingProxyType({"new": "00", "revise": "01", "vo
 SEPARATOR: Final = "\t"
 TERMINATOR: Final = "\n"
 
-_TABLE: Final = {field.name: field for fields in table(VERSION).values() for field in fields}
-DATES: Final = tuple(column for column, field in FIELDS.items() if _TABLE[field].type == "DT")
-_AT: Final = {column: place for place, column in enumerate(COLUMNS)}
-_CONTROLS: Final = dict.fromkeys((*range(32), 127), " ")
+_FIELD_DEFINITIONS: Final = {field.name: field for fields in table(VERSION).values() for field in fields}
+DATES: Final = tuple(column for column, field in FIELDS.items() if _FIELD_DEFINITIONS[field].type == "DT")
+_INDEX: Final = {column: index for index, column in enumerate(COLUMNS)}
+_CONTROLS_TO_SPACES: Final = dict.fromkeys((*range(32), 127), " ")
 _ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
 _LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
-_WITH_POINT: Final = re.compile(r"[0-9]+\.0")
+_TRAILING_POINT_ZERO: Final = re.compile(r"[0-9]+\.0")
 """How pandas and some databases write a column of whole numbers that has an empty cell."""
-_DIGITS_AT: Final = tuple(
-    _AT[column]
+_DIGIT_COLUMN_INDEXES: Final = tuple(
+    _INDEX[column]
     for column in (
-        *_LONG_NUMBERS, "dispenser.ncpdp", "prescriber.phone", "patient.zip", "patient.phone", "patient.species",
-        "product_qualifier", "payment_type", "status",
+        *_LONG_NUMBERS,
+        "dispenser.ncpdp",
+        "prescriber.phone",
+        "patient.zip",
+        "patient.phone",
+        "patient.species",
+        "product_qualifier",
+        "payment_type",
+        "status",
     )
-)  # fmt: skip
+)
 _AMOUNTS: Final = ("quantity", "days_supply", "fill_number", "refills_authorized", "partial_fill")
 _SHORT_ZIP_DIGITS: Final = (3, 4, 7, 8)
 _REMEDY: Final = f"Export the column as text. If the value is right, write true in the column {AS_IS}"
 
 
 class WrongCell(ValueError):
-    """A cell keeps its row out. The text names column and cause, and no value."""
+    """A cell causes its row to be rejected. The message names the column and the cause, but not the value."""
 
     def __init__(self, column: str, cause: str) -> None:
         super().__init__(f"{column}: {cause}.")
@@ -89,10 +104,10 @@ class WrongCell(ValueError):
 
 
 class FillRows:
-    """Turn the rows of one table into segments.
+    """Convert the rows of one table to ASAP segments.
 
-    ``read_day`` reads its dates, ``read_birth_day`` those of birth if they differ, and ``read_amount`` its amounts. Each
-    raises ValueError if it cannot.
+    ``read_day`` parses dates, ``read_birth_day`` dates of birth if they differ, and ``read_amount`` amounts. Each raises
+    ``ValueError`` for an unreadable text. Their results are cached in ``Memo`` dictionaries.
     """
 
     def __init__(
@@ -104,11 +119,11 @@ class FillRows:
         read_amount: Callable[[str], str] = plain_amount,
     ) -> None:
         self._ndc_digits = ndc_digits
-        days, births = (Memo(partial(_asap_day, read)) for read in (read_day, read_birth_day or read_day))
+        dates, birth_dates = (Memo(partial(_format_asap_date, read)) for read in (read_day, read_birth_day or read_day))
         amounts = Memo(read_amount)
-        self._forms = [(_AT[name], births if name.endswith("date_of_birth") else days) for name in DATES]
-        self._forms += [(_AT[name], amounts) for name in _AMOUNTS]
-        self._segments = {name: _picker(name) for name in ("PHA", "PAT", "DSP", "PRE", "AIR")}
+        self._converters = [(_INDEX[name], birth_dates if name.endswith("date_of_birth") else dates) for name in DATES]
+        self._converters += [(_INDEX[name], amounts) for name in _AMOUNTS]
+        self._cell_pickers = {name: _build_cell_picker(name) for name in ("PHA", "PAT", "DSP", "PRE", "AIR")}
 
     def text_of(self, row: Sequence[str]) -> str:
         """Return PHA, PAT, DSP, PRE, CDI and AIR of a row whose cells are in the order of ``COLUMNS``.
@@ -116,31 +131,38 @@ class FillRows:
         Raises:
             WrongCell: a number is damaged or has two meanings, or the species or the ingredients cannot be read.
         """
-        cells = [*row, ""]  # the last stands for ASAP fields without a column
+        cells = [*row, ""]  # The extra cell is the value of every ASAP field that has no column.
         if not "".join(cells).isprintable():
-            cells = [cell.translate(_CONTROLS) for cell in cells]
-        is_as_is = cells[_AT[AS_IS]].lower() == "true"
-        for place in () if is_as_is else _with_point(cells):
-            cells[place] = cells[place].removesuffix(".0")
-        status, ingredients = cells[_AT["status"]], cells[_AT[INGREDIENTS]]
-        cells[_AT["status"]] = STATUSES.get(status.lower() or "new") or status.zfill(2)
-        cells[_AT["product_qualifier"]] = cells[_AT["product_qualifier"]] or (COMPOUND if ingredients else NDC)
-        for place, plain in self._forms:
-            if cells[place]:
+            cells = [cell.translate(_CONTROLS_TO_SPACES) for cell in cells]
+        is_as_is = cells[_INDEX[AS_IS]].lower() == "true"
+        if not is_as_is:
+            for index in _find_trailing_point_zero(cells):
+                cells[index] = cells[index].removesuffix(".0")
+        status, ingredients = cells[_INDEX["status"]], cells[_INDEX[INGREDIENTS]]
+        cells[_INDEX["status"]] = STATUSES.get(status.lower() or "new") or status.zfill(2)
+        cells[_INDEX["product_qualifier"]] = cells[_INDEX["product_qualifier"]] or (COMPOUND if ingredients else NDC)
+        for index, converter in self._converters:
+            if cells[index]:
                 try:
-                    cells[place] = plain[cells[place]]
+                    cells[index] = converter[cells[index]]
                 except ValueError as error:
-                    raise WrongCell(COLUMNS[place], str(error)) from None
+                    raise WrongCell(COLUMNS[index], str(error)) from None
         if not is_as_is:
             self._check_numbers(cells)
-        _read_words(cells, is_as_is=is_as_is)
+        _encode_sex_and_species(cells, is_as_is=is_as_is)
+        return self._join_segments(cells, ingredients)
+
+    def _join_segments(self, cells: Sequence[str], ingredients: str) -> str:
         *texts, air = (
-            f"{name}{SEPARATOR}{SEPARATOR.join(pick(cells)).rstrip(SEPARATOR)}" for name, pick in self._segments.items()
+            f"{name}{SEPARATOR}{SEPARATOR.join(pick(cells)).rstrip(SEPARATOR)}"
+            for name, pick in self._cell_pickers.items()
         )
         if ingredients:
-            texts += _ingredients(ingredients)
-        text = TERMINATOR.join(texts if air == f"AIR{SEPARATOR}" else (*texts, air))
-        return text.replace(ESCAPE + SEPARATOR, f"{ESCAPE} {SEPARATOR}")  # in a cell, it escapes nothing
+            texts += _build_ingredient_segments(ingredients)
+        if air != f"AIR{SEPARATOR}":  # An empty AIR segment is omitted.
+            texts.append(air)
+        # A cell may end with ASAP's escape character. The added space keeps it from escaping the separator.
+        return TERMINATOR.join(texts).replace(ESCAPE + SEPARATOR, f"{ESCAPE} {SEPARATOR}")
 
     def needs_as_is(self, row: Sequence[str]) -> bool:
         """Return whether a row has a number that looks as if a spreadsheet had damaged it."""
@@ -148,19 +170,28 @@ class FillRows:
             self.text_of(row)
         except WrongCell:
             return True
-        return bool(_with_point(row))
+        return bool(_find_trailing_point_zero(row))
 
     def _check_numbers(self, cells: Sequence[str]) -> None:
+        """Reject a number that a spreadsheet has rounded or stripped of its leading zeros."""
         for column in _LONG_NUMBERS:
-            if "E+" in cells[_AT[column]] and _ROUNDED.fullmatch(cells[_AT[column]]):
+            if "E+" in cells[_INDEX[column]] and _ROUNDED.fullmatch(cells[_INDEX[column]]):
                 raise WrongCell(column, f"a spreadsheet has rounded this number. {_REMEDY}")
-        product, zip_code, ncpdp = (cells[_AT[name]] for name in ("product_id", "patient.zip", "dispenser.ncpdp"))
-        if len(product) < self._ndc_digits and is_digits(product) and cells[_AT["product_qualifier"]].zfill(2) == NDC:
-            raise _lost_zeros("product_id")
-        if len(zip_code) in _SHORT_ZIP_DIGITS and is_digits(zip_code) and _is_at_home(cells[_AT["patient.country"]]):
-            raise _lost_zeros("patient.zip")
+        product, zip_code, ncpdp = (cells[_INDEX[name]] for name in ("product_id", "patient.zip", "dispenser.ncpdp"))
+        if (
+            len(product) < self._ndc_digits
+            and is_digits(product)
+            and cells[_INDEX["product_qualifier"]].zfill(2) == NDC
+        ):
+            raise _build_lost_zeros_error("product_id")
+        if (
+            len(zip_code) in _SHORT_ZIP_DIGITS
+            and is_digits(zip_code)
+            and _is_domestic(cells[_INDEX["patient.country"]])
+        ):
+            raise _build_lost_zeros_error("patient.zip")
         if len(ncpdp) < NCPDP_LENGTH and is_digits(ncpdp):
-            raise _lost_zeros("dispenser.ncpdp")
+            raise _build_lost_zeros_error("dispenser.ncpdp")
 
 
 def cells_in(record: CutRecord, extracted_at: datetime) -> list[str]:
@@ -171,14 +202,18 @@ def cells_in(record: CutRecord, extracted_at: datetime) -> list[str]:
     escapes = Escapes(separator, terminator)
     for segment in escapes.hide(record.text.encode(), UTF_8).decode().split(terminator):
         name, *texts = segment.split(separator)
-        given = {f"{name}{position:02}": escapes.meant(text).strip() for position, text in enumerate(texts, start=1)}
-        values = given | values
+        segment_values = {
+            f"{name}{position:02}": escapes.meant(text).strip() for position, text in enumerate(texts, start=1)
+        }
+        values = segment_values | values  # If a segment repeats, the first one wins.
         if name == "CDI":
-            ingredients.append({key: given[field] for key, field in INGREDIENT_FIELDS.items() if given.get(field)})
+            ingredients.append(
+                {key: segment_values[field] for key, field in INGREDIENT_FIELDS.items() if segment_values.get(field)}
+            )
     cells = {column: values.get(FIELDS.get(column, ""), "") for column in COLUMNS}
     cells |= {column: iso_date(cells[column]) or cells[column] for column in DATES}
     cells["status"] = next((word for word, code in STATUSES.items() if code == cells["status"]), cells["status"])
-    if header.version == OLD_VERSION and cells["partial_fill"].zfill(2) == "02":  # "not partial"
+    if header.version == OLD_VERSION and cells["partial_fill"].zfill(2) == "02":  # In ASAP 4.1, 02 means "not partial".
         cells["partial_fill"] = "0"
     cells[INGREDIENTS] = json.dumps(ingredients) if ingredients else ""
     cells[EXTRACTED_AT] = extracted_at.isoformat()
@@ -187,53 +222,56 @@ def cells_in(record: CutRecord, extracted_at: datetime) -> list[str]:
     return list(cells.values())
 
 
-def _asap_day(read_day: Callable[[str], date], text: str) -> str:
-    """Return CCYYMMDD. What is no date stays, and the checks of the record judge it."""
+def _format_asap_date(read_day: Callable[[str], date], text: str) -> str:
+    """Return a date as CCYYMMDD. Any other text is returned unchanged, for the record's validation to reject."""
     try:
         return read_day(text).isoformat().replace("-", "")
     except ValueError:
         return text
 
 
-def _picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]:
-    return itemgetter(*(_AT.get(JSON_NAMES.get(field.name, ""), len(COLUMNS)) for field in table(VERSION)[segment]))
+def _build_cell_picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]:
+    """Return a function that picks a segment's values from a row, in the order of the segment's fields."""
+    return itemgetter(*(_INDEX.get(JSON_NAMES.get(field.name, ""), len(COLUMNS)) for field in table(VERSION)[segment]))
 
 
-def _with_point(cells: Sequence[str]) -> list[int]:
-    return [place for place in _DIGITS_AT if "." in cells[place] and _WITH_POINT.fullmatch(cells[place])]
+def _find_trailing_point_zero(cells: Sequence[str]) -> list[int]:
+    return [
+        index for index in _DIGIT_COLUMN_INDEXES if "." in cells[index] and _TRAILING_POINT_ZERO.fullmatch(cells[index])
+    ]
 
 
-def _read_words(cells: list[str], *, is_as_is: bool) -> None:
-    sex, species = _AT["patient.gender"], _AT["patient.species"]
-    cells[sex] = sex_code(cells[sex])
-    if (code := species_code(cells[species])) is not None:
-        cells[species] = code
+def _encode_sex_and_species(cells: list[str], *, is_as_is: bool) -> None:
+    sex_index, species_index = _INDEX["patient.gender"], _INDEX["patient.species"]
+    cells[sex_index] = sex_code(cells[sex_index])
+    if (code := species_code(cells[species_index])) is not None:
+        cells[species_index] = code
     elif not is_as_is:
         raise WrongCell("patient.species", f"{UNKNOWN_SPECIES}. Translate other words under [values] in --columns")
 
 
-def _is_at_home(country: str) -> bool:
+def _is_domestic(country: str) -> bool:
     return country.upper() in ("", "US", "USA")
 
 
-def _lost_zeros(column: str) -> WrongCell:
+def _build_lost_zeros_error(column: str) -> WrongCell:
     return WrongCell(column, f"has too few digits, so its leading zeros may be lost. {_REMEDY}")
 
 
-def _ingredients(cell: str) -> Iterator[str]:
-    wrong = WrongCell(INGREDIENTS, 'must be a JSON list like [{"product_id": "00406055262", "quantity": "2.5"}]')
+def _build_ingredient_segments(cell: str) -> Iterator[str]:
+    error = WrongCell(INGREDIENTS, 'must be a JSON list like [{"product_id": "00406055262", "quantity": "2.5"}]')
     try:
         ingredients = json.loads(cell, parse_int=str, parse_float=str)
     except (ValueError, RecursionError):
-        raise wrong from None
+        raise error from None
     if not isinstance(ingredients, list):
-        raise wrong
-    for number, given in enumerate(ingredients, start=1):
-        if not isinstance(given, dict) or given.keys() - INGREDIENT_FIELDS.keys():
-            raise wrong
-        if not all(isinstance(value, str | None) for value in given.values()):
-            raise wrong
-        values = {name: (given.get(name) or "").translate(_CONTROLS) for name in INGREDIENT_FIELDS}
+        raise error
+    for number, ingredient in enumerate(ingredients, start=1):
+        if not isinstance(ingredient, dict) or ingredient.keys() - INGREDIENT_FIELDS.keys():
+            raise error
+        if not all(isinstance(value, str | None) for value in ingredient.values()):
+            raise error
+        values = {name: (ingredient.get(name) or "").translate(_CONTROLS_TO_SPACES) for name in INGREDIENT_FIELDS}
         values["number"] = values["number"] or str(number)
         values["product_qualifier"] = values["product_qualifier"] or NDC
         yield SEPARATOR.join(("CDI", *values.values())).rstrip(SEPARATOR)

@@ -1,4 +1,12 @@
-"""Messages about patients' prescription histories: requests and choices (rules 80–119). The answers are encrypted."""
+"""Messages that request patient reports, which show a patient's prescription history (rules 80–119).
+
+Every reply that contains patient data is encrypted to the message's ``answer_key``. A fill is one dispensation of a drug.
+A launch is a session that an EHR (electronic health record system) opens for one patient. ``requester`` is an account ID.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
+the events that it publishes.
+"""
 
 from __future__ import annotations
 
@@ -65,17 +73,17 @@ RegistrantNumber = Annotated[
 """A DEA number, an NPI, or the NCPDP number of a pharmacy."""
 
 Number = Annotated[int, Field(ge=1, le=999)]
-"""The number of a person in a list."""
+"""A person's number in a list of search results."""
 
 
 OTHER_NAMES_MAX = 20
-"""Each name is a search of its own. Health records seldom have more than five."""
+"""Each name costs a separate search. EHRs rarely have more than five."""
 
 
 class AnswerKey(Part):
-    """Hold a public key of the type P-256 as a JSON Web Key. The answer is encrypted with it (rule 108).
+    """A P-256 public key, as a JSON Web Key. The reply is encrypted to it (rule 108).
 
-    The client makes a new pair of keys for each message.
+    Generate a new key pair for each message.
     """
 
     kty: Literal["EC"]
@@ -85,16 +93,16 @@ class AnswerKey(Part):
 
     @model_validator(mode="before")
     @classmethod
-    def _has_no_private_part(cls, given: Any) -> Any:
-        if isinstance(given, dict) and "d" in given:
+    def _reject_private_key(cls, key: Any) -> Any:
+        if isinstance(key, dict) and "d" in key:
             raise ValueError("contains the private key. Send only kty, crv, x and y, and make a new pair of keys")
-        return given
+        return key
 
 
 class Criteria(Part):
-    """Describe the patient whom a user looks for (rule 80).
+    """The search criteria for a patient (rule 80).
 
-    For an animal these are the facts of its owner. A veterinarian may instead give the animal's name as the first name.
+    For an animal, these describe its owner. A veterinarian may instead give the animal's name as the first name.
     """
 
     last_name: ShortLine
@@ -106,7 +114,7 @@ class Criteria(Part):
 
 
 class OtherName(Part):
-    """Give a further name of the same person, such as a maiden name. A match under it counts like one under the first."""
+    """Another name of the same person, such as a maiden name. A match on it counts like a match on the primary name."""
 
     last_name: ShortLine
     first_name: ShortLine
@@ -114,9 +122,9 @@ class OtherName(Part):
 
 
 class Animal(Part):
-    """Describe the animal whose history a user asks for. Without a name, all animals of the owner are meant.
+    """The animal whose history is requested. Omit ``name`` to select all of the owner's animals.
 
-    Pharmacies report the birth date of the owner or of the animal, so both are searched.
+    Pharmacies report the date of birth of either the owner or the animal, so both are searched.
     """
 
     name: ShortLine | None = None
@@ -124,7 +132,7 @@ class Animal(Part):
 
 
 class Period(Part):
-    """Limit a report to the fills between two days, both included."""
+    """A range of dates, including the first and the last."""
 
     from_on: Day
     to_on: Day
@@ -137,12 +145,15 @@ class Period(Part):
 
 
 class HistoryRequested(Message):
-    """A user asks for a patient's prescription history (rules 80–87).
+    """A user requests a patient report (rules 80–87).
 
-    Prescribers, pharmacists and delegates confirm ``is_current_patient``. Law enforcement gives a case number. A medical examiner
-    also gives the date of death. An administrator gives a reason. With ``animal``, ``patient`` describes the owner.
-    ``other_names`` are searched with the same birth date, sex and ZIP code. Investigators cannot give any.
-    With the ``session`` of a launch, the user and the request must be that launch's (rule 123).
+    Prescribers, pharmacists and delegates attest to ``is_current_patient``, and a delegate names the supervisor in
+    ``on_behalf_of``. Law enforcement gives a case number, and a medical examiner also gives the date of death. An
+    administrator gives a reason.
+
+    With ``animal``, ``patient`` describes the owner. ``other_names`` are searched with the same date of birth, sex and
+    ZIP code, and are not allowed for investigators. With the ``session`` of an EHR launch, the user and the request must
+    be those of that launch (rule 123).
     """
 
     about = "request_id"
@@ -172,11 +183,11 @@ class HistoryRequested(Message):
 
 
 class HistoryPersonChosen(Message):
-    """A user chooses persons from the list that answered a request (rules 83, 84).
+    """A user selects people from the search results of a request (rules 83, 84).
 
-    ``persons`` has the numbers in the list. The report joins the fills of several persons. After a report, ``persons`` has the
-    numbers of similar persons that it names, and a new report adds their fills (rule 85).
-    ``session`` is as in ``history.requested``.
+    ``persons`` has their numbers in the list, and the report combines their fills. After a report, ``persons`` has the
+    numbers of similar people that it names, and a new report adds their fills (rule 85). ``session`` is as in
+    ``history.requested``.
     """
 
     about = "request_id"
@@ -199,7 +210,7 @@ class HistoryPersonChosen(Message):
 class HistoryRequestDecided(Message):
     """An administrator approves or denies an investigator's request (rules 96, 97).
 
-    ``period`` changes the days of the report.
+    ``period`` overrides the date range of the report.
     """
 
     about = "request_id"
@@ -214,7 +225,7 @@ class HistoryRequestDecided(Message):
 
 
 class HistoryReportCollected(Message):
-    """An investigator collects the report of an approved request (rules 96, 97)."""
+    """An investigator retrieves the report for an approved request (rules 96, 97)."""
 
     about = "request_id"
     rights = allow(requester="request_reader", is_query=True)
@@ -231,10 +242,10 @@ class HistoryReportCollected(Message):
 
 
 class HistoryActivityRequested(Message):
-    """A user asks for all fills of a prescriber or a pharmacy (rules 100, 102).
+    """A user requests all fills of a prescriber or a pharmacy (rules 100, 102).
 
-    Prescribers get the fills that were reported under their own numbers. An administrator gives a reason, and the number of a
-    ``prescriber`` or of a ``pharmacy``.
+    Prescribers get the fills that were reported under their own identifiers. An administrator gives a reason, and the
+    identifier of a ``prescriber`` or a ``pharmacy``.
     """
 
     about = "request_id"
@@ -257,14 +268,14 @@ class HistoryActivityRequested(Message):
 
 
 class IdentityDocument(Part):
-    """Name the document by which a patient proved who they are. Only its hash is stored."""
+    """The document with which a patient proved their identity. Only its hash is stored."""
 
     kind: Literal["drivers_license", "state_id", "passport", "other"]
     sha256: Sha256
 
 
 class HistoryCopyRequested(Message):
-    """An administrator makes the patient's own copy, after checking who the patient is (rule 104)."""
+    """An administrator requests a patient's own copy of the report, after verifying their identity (rule 104)."""
 
     about = "request_id"
     rights = allow(requester="history_reader", is_query=True)
@@ -285,9 +296,10 @@ class HistoryCopyRequested(Message):
 
 
 class HistoryReportReopened(Message):
-    """A user opens an earlier answer again, exactly as it was (rule 112).
+    """A user reopens an earlier report, exactly as it was (rule 112).
 
-    A request has several reports if the user added similar persons. ``report_id`` selects one. Without it, the first is meant.
+    A request has several reports if the user added similar people. ``report_id`` selects one, and the default is the
+    first.
     """
 
     about = "request_id"
@@ -308,12 +320,15 @@ class HistoryReportReopened(Message):
 
 
 class HistoryRequestsListed(Message):
-    """A user lists requests for histories, newest first (rule 114).
+    """A user lists requests for patient reports, newest first (rule 114).
 
-    Supervisors also see those of their delegates, and administrators all. ``is_waiting`` selects requests that wait for an
-    administrator. ``before`` is the last number of the page before. ``only`` selects one request by its id, and adds what
-    can still be done with it. With ``hides_others``, an administrator gets no patient or reason of others' requests, except for
-    those that wait if ``is_waiting`` is set. With the ``session`` of a launch, ``only`` must be its request (rule 123).
+    Supervisors also see their delegates' requests, and administrators see all. ``is_waiting`` selects the requests that
+    are pending an administrator's decision. ``before`` is the last number on the previous page. ``only`` selects one
+    request by ID, and adds the actions that are still possible.
+
+    With ``hides_others``, an administrator does not get the patient or reason of other users' requests, except for
+    pending ones if ``is_waiting`` is set. With the ``session`` of an EHR launch, ``only`` must be that launch's request
+    (rule 123).
     """
 
     rights = allow(requester="user")
@@ -330,7 +345,7 @@ class HistoryRequestsListed(Message):
     answer_key: AnswerKey
 
 
-_Place = Annotated[str, Format(r"^[0-9]{1,17}-[0-9]{1,18}$", "must be the value of next in the page before")]
+_Cursor = Annotated[str, Format(r"^[0-9]{1,17}-[0-9]{1,18}$", "must be the value of next in the page before")]
 _PatientId = Annotated[str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must be the patient_id of a listed person")]
 _AUDIT_REFUSALS = (
     "account_not_active", "no_queries", "no_reply_to", "not_an_administrator", "not_valid", "period_not_possible",
@@ -339,9 +354,9 @@ _AUDIT_REFUSALS = (
 
 
 class HistoryUserAudited(Message):
-    """An administrator reads the searches that a user made in a period, and that delegates made for this user (rule 124).
+    """An administrator audits the searches that a user, or that user's delegates, made in a period (rule 124).
 
-    ``before`` is the ``next`` of the page before.
+    ``before`` is the ``next`` cursor of the previous page.
     """
 
     about = "account_id"
@@ -354,15 +369,15 @@ class HistoryUserAudited(Message):
     account_id: Reference
     period: Period
     reason: Prose
-    before: _Place | None = None
+    before: _Cursor | None = None
     answer_key: AnswerKey
 
 
 class HistoryPatientAudited(Message):
-    """An administrator reads who searched for a patient in a period (rule 124).
+    """An administrator audits who searched for a patient in a period (rule 124).
 
-    After the outcome ``choose``, send it again with the ``patient_ids`` of the persons who are meant. An empty list means none
-    of them. ``before`` is the ``next`` of the page before.
+    If the outcome is ``choose``, send the message again with the ``patient_ids`` of the intended people. An empty list
+    means none of them. ``before`` is the ``next`` cursor of the previous page.
     """
 
     about = ""
@@ -376,5 +391,5 @@ class HistoryPatientAudited(Message):
     patient_ids: Annotated[tuple[_PatientId, ...], Items(20)] | None = None
     period: Period
     reason: Prose
-    before: _Place | None = None
+    before: _Cursor | None = None
     answer_key: AnswerKey

@@ -1,7 +1,9 @@
-"""The prescription history of a patient, as an encrypted answer contains it (rules 88 to 93).
+"""Define the patient report, which shows a prescription history, and the other content of encrypted replies (rules 88 to 93).
 
-A field that the user may not see is absent, and so is one that nobody knows. ``Audience`` says who sees which fields.
-Numbers such as ``prescriber`` and ``pharmacy`` in a fill are the ``no`` of an entry in the same report.
+A field is absent if the user may not see it or if its value is unknown. ``Audience`` determines who sees which fields.
+``no`` is an entry's number within one report, and fields such as a fill's ``prescriber`` and ``pharmacy`` refer to it.
+
+A fill is one dispensation of a drug. MME (morphine milligram equivalents) is the standard measure of an opioid dose.
 """
 
 from __future__ import annotations
@@ -53,33 +55,35 @@ __all__ = [
 ]
 
 FORMAT = 1
-"""Grows when a field changes its meaning or disappears. New fields may come at any time."""
+"""Incremented when a field is removed or changes its meaning. New fields may be added at any time."""
 UNKNOWN_DAYS_MAX = 365
-"""A fill without a days' supply may be in use for so many days. A longer supply gets a warning when it is reported."""
+"""A fill without a days' supply may be in use for this many days. A longer reported supply gets a warning."""
 
 Audience = Literal["treating", "examiner", "investigator", "administrator", "patient"]
 """Who reads a report: prescribers, pharmacists and their delegates; a medical examiner; law enforcement; an administrator; the
 patient."""
 AnswerOutcome = Literal["complete", "choose", "no-data", "disallowed", "deferred", "error"]
-"""What came of a request (rule 81)."""
+"""The outcome of a request (rule 81)."""
 Class = Literal["opioid", "benzodiazepine", "stimulant", "other"]
 Rule = Literal["prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme"]
+"""The clinical indicators: many prescribers and pharmacies, an opioid with a benzodiazepine, and a high daily MME."""
 Result = Literal["reached", "not_reached", "cannot_tell"]
-"""What is known about an indicator. Only ``not_reached`` says that something is absent (rule 93)."""
+"""The result for an indicator. Only ``not_reached`` rules it out; ``cannot_tell`` means unable to determine (rule 93)."""
 Amount = Annotated[float, Field(ge=0)]
 
 
 class Shown(Part):
-    """The base class of all parts. A client ignores fields that a newer version has added."""
+    """The base class of the objects in reports and lists. Unknown fields are ignored, because a later release may add some."""
 
     model_config = ConfigDict(extra="ignore")
 
 
 class Similar(Shown):
-    """Name a person who may be the same patient. That person's fills are not in the report.
+    """A person who may be the same patient. This person's fills are not in the report.
 
-    ``history.person_chosen`` with this ``no`` adds them. ``likeness`` is ``same``, ``probable`` or ``weak``; a weak one causes no
-    caution. ``agrees`` and ``differs`` name facts, such as "birth date", and never give their values.
+    Send ``history.person_chosen`` with this ``no`` to add them. ``likeness`` is ``same``, ``probable`` or ``weak``, and a
+    weak match causes no caution. ``agrees`` and ``differs`` name the attributes that are the same and different, such as
+    "birth date", without their values.
     """
 
     first_name: str
@@ -96,7 +100,7 @@ class Similar(Shown):
 
 
 class Identity(Shown):
-    """One written form of the patient. Fills name it by ``no``."""
+    """One name variant of the patient, as pharmacies reported it. Fills refer to it by ``no``."""
 
     no: int
     last_name: str
@@ -110,9 +114,10 @@ class Identity(Shown):
 
 
 class ReportedPatient(Shown):
-    """Describe the patient as the latest fill does.
+    """The patient, as described by the latest fill.
 
     Only an animal has ``animal_name``, which is empty if no name was reported. The other fields then describe its owner.
+    ``identities`` lists the name variants.
     """
 
     last_name: str
@@ -131,7 +136,7 @@ class ReportedPatient(Shown):
 
 
 class DailyDose(Shown):
-    """How much of one ingredient a fill gives each day. ``unit`` is such as ``mg``, or ``mcg/h`` for a patch."""
+    """The daily amount of one ingredient in a fill. ``unit`` is, for example, ``mg``, or ``mcg/h`` for a patch."""
 
     ingredient: str
     amount: Amount
@@ -139,18 +144,24 @@ class DailyDose(Shown):
 
 
 class Fill(Shown):
-    """One dispensed supply. The patient uses it from ``starts_on`` to ``ends_on``: an early refill waits for the earlier supply.
+    """One dispensed supply of a drug.
 
-    ``mme_per_day`` is absent if the strength is unknown, and for all that is no opioid. ``marks`` may be ``late``,
-    ``not_reportable``, ``exempt`` and ``imported``. An imported fill may also have ``written_on_unknown`` (``written_on`` is then
-    the day filled). With the mark ``days_supply_unknown``, ``days_supply`` is 0 and ``ends_on`` is only the first day: the supply
-    may still run. With ``is_unknown`` the drug, or a part of a compound, is unknown: it may be
-    of any class. ``mg_per_day`` is the dose of buprenorphine, and of methadone with the mark ``treatment_program``.
+    * ``identity``, ``prescriber``, ``pharmacy``: the ``no`` of the name variant, prescriber and pharmacy in this report.
+    * ``starts_on``, ``ends_on``: when the patient uses the supply. An early refill starts when the previous supply ends.
+    * ``mme_per_day``: absent if the strength is unknown, or if the drug is not an opioid.
+    * ``mg_per_day``: the dose of buprenorphine, or of methadone with the flag ``treatment_program``.
+    * ``days_early``: how many days of the previous supply, as dispensed, were left.
+    * ``days_saved``: the surplus that early refills have accumulated.
+    * ``is_unknown``: the drug, or an ingredient of a compound, is unknown, so it may be of any class.
 
-    ``days_early`` is what was left of the supply before as dispensed, and ``days_saved`` what early fills have added up to.
-    A fill with the mark ``possible_duplicate`` may be the fill ``same_as``, reported again. The pair counts once, and
-    the one that does not count also has the mark ``repeat``. If ``same_as`` is its revision, it has ``superseded`` too.
-    With the mark ``days_supply_doubted``, the daily dose may be higher than shown, and ``ends_on`` is after 30 days.
+    ``marks`` is a list of flags, such as ``late``, ``not_reportable``, ``exempt`` and ``imported``. These affect other
+    fields:
+
+    * ``written_on_unknown`` (imported fills only): ``written_on`` is the date filled.
+    * ``days_supply_unknown``: ``days_supply`` is 0 and ``ends_on`` is only the first day. The supply may still be in use.
+    * ``days_supply_doubted``: the daily dose may be higher than shown, and ``ends_on`` assumes 30 days.
+    * ``possible_duplicate``: this may be the fill ``same_as``, reported again. The pair counts once.
+    * ``repeat``: this is the one of the pair that does not count. It also has ``superseded`` if ``same_as`` is its revision.
     """
 
     no: int
@@ -194,7 +205,7 @@ class Fill(Shown):
 
 
 class Prescriber(Shown):
-    """Who prescribed, as the pharmacies reported it."""
+    """A prescriber, as the pharmacies reported it."""
 
     no: int
     name: str
@@ -208,9 +219,9 @@ class Prescriber(Shown):
 
 
 class Pharmacy(Shown):
-    """Who dispensed. ``reported_to`` is the last day for which all fills are here.
+    """A dispenser. ``reported_to`` is the date through which it has reported all fills.
 
-    If the pharmacy skipped the days after it, ``resumed_to`` is the last day that it has reported since.
+    If the pharmacy skipped the days after that, ``resumed_to`` is the last day that it has reported since.
     """
 
     no: int
@@ -225,9 +236,10 @@ class Pharmacy(Shown):
 
 
 class Summary(Shown):
-    """Count what the report shows. ``active_mme`` is that of today; unless ``mme_is_complete``, it is a lower bound.
+    """The totals of the report. ``active_mme`` is today's MME/day, and is a lower bound unless ``mme_is_complete``.
 
-    ``overlap_days`` is absent if no such day is known but there may be one.
+    ``overlap_days`` counts the days with both an opioid and a benzodiazepine. It is absent if none is known but there may
+    be one.
     """
 
     prescriptions: int
@@ -241,7 +253,7 @@ class Summary(Shown):
 
 
 class Thresholds(Shown):
-    """The thresholds of the indicators. They are here also if the patient never reached them."""
+    """The thresholds of the indicators. They are included even if the patient never reached them."""
 
     daily_mme: int
     prescribers: int
@@ -250,7 +262,10 @@ class Thresholds(Shown):
 
 
 class Indicator(Shown):
-    """A threshold was reached from ``day`` to ``last_day``. ``fills`` caused the highest value. It never judges the patient."""
+    """A threshold was reached from ``day`` through ``last_day``. It is not a judgment of the patient.
+
+    ``value`` is the highest value, and ``fills`` are the fills that caused it.
+    """
 
     rule: Rule
     day: Day
@@ -261,10 +276,11 @@ class Indicator(Shown):
 
 
 class Assessment(Shown):
-    """What is known about one indicator, in the period and no later than today.
+    """The result for one indicator within the report's period, up to today.
 
-    ``highest`` is the highest daily MME, the days of overlap, or the most prescribers within the window; ``pharmacies`` goes with
-    the last. Unless ``is_complete``, they are lower bounds, and the report's ``cautions`` say why.
+    ``highest`` is the highest daily MME, the number of overlap days, or the largest number of prescribers within the
+    window. ``pharmacies`` accompanies the last of these. Unless ``is_complete``, they are lower bounds, and the report's
+    ``cautions`` explain why.
     """
 
     rule: Rule
@@ -275,10 +291,11 @@ class Assessment(Shown):
 
 
 class Caution(Shown):
-    """Say what the report does not know. ``text`` is for the reader, and ``fills`` are those that it concerns.
+    """A warning about missing or uncertain data. ``text`` is for display, and ``fills`` are the affected fills.
 
-    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``, ``animal``,
-    ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted``, ``missing_days`` or ``past_period``. More may come.
+    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``,
+    ``animal``, ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted``, ``missing_days`` or ``past_period``.
+    More may be added.
     """
 
     code: str
@@ -287,10 +304,10 @@ class Caution(Shown):
 
 
 class Fact(Shown):
-    """State something that the indicators do not cover. It is no alarm, and sends no e-mail.
+    """An observation that the indicators do not cover. It is not an alert, and triggers no email.
 
     ``code`` is ``several_sedatives``, ``treatment_with_opioid``, ``opioid_with_gabapentinoid``, ``fifty_mme`` or
-    ``animals_have_fills``. More may come.
+    ``animals_have_fills``. More may be added.
     """
 
     code: str
@@ -308,7 +325,7 @@ class PostedAlert(Shown):
 
 
 class Access(Shown):
-    """Say who got fills of this patient, and when. Only administrators and the patient see it (rule 104)."""
+    """Who received this patient's fills, and when. Only administrators and the patient see this (rule 104)."""
 
     at: Moment
     name: str
@@ -317,11 +334,11 @@ class Access(Shown):
 
 
 class HistoryReport(Shown):
-    """The whole report. It has all records that were received before ``complete_to``, which is usually a minute ago at most.
+    """The complete report. It includes all records received before ``complete_to``, usually at most a minute ago.
 
-    A report about a prescriber or pharmacy has a ``subject`` instead of a ``patient``. Its fills name one of the ``patients``.
-    ``indicators`` lists what was reached, and is absent if that is nothing but an assessment cannot tell. Reports that were
-    stored by version 0.1.0 have no ``assessments``.
+    A report about a prescriber or a pharmacy has a ``subject`` instead of a ``patient``, and its fills refer to
+    ``patients``. ``indicators`` lists the thresholds that were reached. It is absent if none was reached but an
+    assessment is undetermined. Reports that were stored by version 0.1.0 have no ``assessments``.
     """
 
     report_id: str
@@ -362,7 +379,7 @@ class HistoryReport(Shown):
 
 
 class ListedPerson(Shown):
-    """One person who may be meant. The list has no drugs, and the user chooses by ``no`` (rule 83).
+    """One person in the search results. The results include no drugs, and the user selects by ``no`` (rule 83).
 
     ``likeness``, ``agrees`` and ``differs`` are as in ``Similar``.
     """
@@ -382,12 +399,15 @@ class ListedPerson(Shown):
 
 
 class ListedRequest(Shown):
-    """Say who asked for which patient's history, why, and what came of it.
+    """A request for a patient report: who made it, for which patient, why, and with what outcome.
 
-    ``subject`` is the prescriber or pharmacy, if the request was for their fills. Only a request that was selected with ``only``
-    has the last four fields: the ``persons`` whom its requester can choose now, the ids of its reports, oldest first, and for
-    those who treat patients the ``patient_ids`` that ``patient.alert_posted`` takes. ``advice`` is the ``text`` of the last
-    answer, if that warned of something. ``is_copy`` marks the request for a patient's own copy.
+    ``subject`` is the prescriber or pharmacy, if the request was for their fills. ``is_copy`` marks a request for a
+    patient's own copy. Only a request that was selected with ``only`` has these fields:
+
+    * ``persons``: the people whom the requester can select now.
+    * ``report_ids``: the IDs of its reports, oldest first.
+    * ``patient_ids``: the IDs for ``patient.alert_posted``, for users who treat patients.
+    * ``advice``: the ``text`` of the last reply, if it contained a warning.
     """
 
     no: int
@@ -414,17 +434,19 @@ class ListedRequest(Shown):
 AuditedAct = Literal[
     "search", "activity", "copy", "released", "reopened", "refused", "query", "user_audit", "patient_audit"
 ]
-"""``released`` is a report that followed its search, after a choice or an approval. ``query`` is ``review.requested``."""
+"""The audited action. ``released`` is a report that followed a selection or an approval. ``query`` is ``review.requested``."""
 OwnFills = Literal["some", "none", "unknown"]
 
 
 class AuditedSearch(Shown):
-    """Say what a user asked about a patient, or got (rule 124).
+    """One audit entry: what a user requested or received about a patient (rule 124).
 
-    ``outcome`` is the present state of a request, or the code of a refusal. ``names`` are those that the user typed, and
-    ``chosen`` the persons whom the user picked from a list. ``subject`` is the prescriber, pharmacy or user that it was about.
-    ``role`` is the present one. ``is_attested`` tells that the request stated a current patient. ``own_fills`` tells whether the
-    patient has any fill with a number of the clinician, the supervisor or their pharmacy.
+    ``outcome`` is the request's current state, or the error code of a denial. ``names`` are the names that the user
+    entered, and ``chosen`` the people whom the user selected from the results. ``subject`` is the prescriber, pharmacy or
+    user that the request was about. ``role`` is the user's current role.
+
+    ``is_attested`` means that the user attested to a current patient. ``own_fills`` says whether the patient has any fill
+    with an identifier of the clinician, the supervisor or their pharmacy.
     """
 
     at: Moment
@@ -446,16 +468,17 @@ class AuditedSearch(Shown):
 
 
 class AuditedPerson(ListedPerson):
-    """A person whom an audit may mean. It covers only those with ``is_included``."""
+    """A person who matches an audit's criteria. The audit covers only those with ``is_included``."""
 
     patient_id: str
     is_included: bool
 
 
 class SearchAudit(Shown):
-    """A page of the searches by a user or for a patient, newest first. With ``next``, there are older ones (rule 124).
+    """A page of the searches by a user or for a patient, newest first. ``next`` is set if there are more (rule 124).
 
-    ``user_name`` is absent if the audited id has no account. ``numbers`` has the users' present DEA numbers and NPIs, by account.
+    ``user_name`` is absent if the audited ID has no account. ``numbers`` has the users' current DEA numbers and NPIs, by
+    account.
     """
 
     made_at: Moment
@@ -470,9 +493,10 @@ class SearchAudit(Shown):
 
 
 class ProposedPerson(ReportedPatient):
-    """Describe a person of a proposal. ``identities`` has all written forms, newest first.
+    """A person in a possible patient match or mix-up. ``identities`` lists all name variants, newest first.
 
-    After ``patient.told_apart``, a person who is alone in a ZIP code has the ``patient_id`` for ``patient.merged``.
+    After ``patient.told_apart``, a person who is the only one in a ZIP code has the ``patient_id`` to use in
+    ``patient.merged``.
     """
 
     phone: str = ""
@@ -483,10 +507,11 @@ class ProposedPerson(ReportedPatient):
 
 
 class Proposal(Shown):
-    """Two persons who may be one, or who may be mixed in one report (rule 117).
+    """A possible patient match (``merge``), or a possible mix-up of two people in one report (``tell_apart``) (rule 117).
 
-    ``evidence`` has short texts. ``merges`` are earlier merges that can be undone. ``patient_ids`` are for ``patient.merged`` or
-    ``patient.told_apart``. The last three fields describe the latest decision, unless the proposal is open.
+    ``evidence`` lists short descriptions. ``merges`` are earlier merges that can be undone. ``patient_ids`` are the IDs
+    to use in ``patient.merged`` or ``patient.told_apart``. Unless it is still open, the last three fields describe the
+    latest decision.
     """
 
     no: int
@@ -504,29 +529,32 @@ class Proposal(Shown):
 
 
 class HistoryAnswer(Shown):
-    """What ``sealed`` holds. The client compares both ids with those of its question: anyone can encrypt to a public key."""
+    """The decrypted content of ``sealed``.
+
+    Verify that both IDs match those of your request, because anyone can encrypt to a public key.
+    """
 
     message_id: str
     request_id: str
     outcome: AnswerOutcome
     text: str | None = None
-    """What to do now, for a person."""
+    """What the user should do next."""
     persons: tuple[ListedPerson, ...] = ()
-    """The list to choose from. Beside a report without a ``patient``, it has the similar persons."""
+    """The search results to select from. With a report that has no ``patient``, these are the similar people."""
     report: HistoryReport | None = None
     criteria: Criteria | None = None
     """With ``no-data``: what was searched for (rule 87)."""
     complete_to: Moment | None = None
-    """Without a report: if it is set, records that were received from this moment on may be missing (rule 90)."""
+    """In a reply without a report: records that were received after this time may be missing (rule 90)."""
     animal: Animal | None = None
-    """The animal that was searched for in vain, or whose report this is. A report without fills does not say so itself."""
+    """The animal that was not found, or whose report this is. A report without fills does not identify it."""
     requests: tuple[ListedRequest, ...] | None = None
     """A page of requests, newest first."""
     next: int | None = None
     """The value of ``before`` for the next page of requests. The last page has none."""
     proposals: tuple[Proposal, ...] | None = None
-    """A page of proposals to merge patients."""
+    """A page of possible patient matches."""
     card: Literal["valid", "not valid"] | None = None
-    """The answer to ``card.checked``."""
+    """The result of ``card.checked``."""
     audit: SearchAudit | None = None
-    """The answer to ``history.user_audited`` and ``history.patient_audited``."""
+    """The result of ``history.user_audited`` and ``history.patient_audited``."""

@@ -1,8 +1,15 @@
-"""Messages that bring the data of a state's earlier system. `pmp import` sends them (rule 130).
+"""Messages that import the data of a state's previous system. `pmp import` sends them (rule 130).
 
-They create approved accounts, so a sender needs the pattern ``import.*``: ``*`` does not include them. A row that is refused
-does not stop the others, and a row that is stored already changes nothing. A bad optional cell of a dispenser, license or account
-is left out, with a warning.
+They create approved accounts, so a sender needs the explicit permission ``import.*``, which ``*`` does not include. A
+rejected row does not affect the others, and a row that is already stored changes nothing. An invalid optional cell of a
+dispenser, license or account is dropped with a warning.
+
+A fill is one dispensation record. An extract is one export of fills from the previous system, identified by
+``extracted_at``. ``seq`` is the sequence number that the database gives each message.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``returns`` is
+the type of the reply's result.
 """
 
 from __future__ import annotations
@@ -96,20 +103,20 @@ _FURTHER_NUMBERS_MAX: Final = 60
 INVITATIONS_MAX: Final = 10_000
 """Without a ``step``, a day's invitations are written in one transaction."""
 WITHDRAWALS_MAX: Final = 250
-"""Each takes three statements, and other writers wait meanwhile."""
+"""Voiding a fill takes three SQL statements, and other writers wait in the meantime."""
 _GAP_MAX: Final = timedelta(days=31)
-"""After a longer time without a fill, an extract is taken to leave those days out."""
+"""After a longer time without a fill, an extract is assumed not to cover those days."""
 _LISTED_MAX: Final = 100_000
 """More numbers do not fit into the workers' limit for JSON."""
 BATCH_RANGES_MAX: Final = 200
-"""So many ranges add about one percent to the size of a full batch."""
+"""This many ranges add about one percent to the size of a full batch."""
 SEQ_MAX: Final = 2**63 - 1
 """The highest number that the database can give a message."""
 _Seq = Annotated[int, Field(ge=0, lt=SEQ_MAX + 1)]
 
 
 class FillPeriod(Part):
-    """Name the first and the last date filled."""
+    """A range of dates filled, including the first and the last."""
 
     first_on: Day
     last_on: Day
@@ -125,63 +132,68 @@ class FillPeriod(Part):
 
 
 def joined_periods(spans: Iterable[tuple[date, date]]) -> tuple[FillPeriod, ...]:
-    """Return the periods that these first and last days cover, without short gaps."""
+    """Merge date ranges that overlap or are separated by only a short gap."""
     joined: list[tuple[date, date]] = []
     for first_on, last_on in sorted(spans):
-        if joined and first_on - joined[-1][1] <= _GAP_MAX:
-            joined[-1] = joined[-1][0], max(joined[-1][1], last_on)
-        else:
-            joined.append((first_on, last_on))
+        if joined:
+            previous_first_on, previous_last_on = joined[-1]
+            if first_on - previous_last_on <= _GAP_MAX:
+                joined[-1] = (previous_first_on, max(previous_last_on, last_on))
+                continue
+        joined.append((first_on, last_on))
     return tuple(FillPeriod(first_on=first_on, last_on=last_on) for first_on, last_on in joined)
 
 
 class StartedImport(Result):
-    """An import is on record."""
+    """The start of the import was recorded."""
 
     seq: int
-    """The number of this message. Batches with a lower number were handled before this import began."""
+    """This message's sequence number. Batches with a lower number were handled before this import began."""
 
 
 class RefusedRow(Result):
-    """Why one row of a batch was not stored."""
+    """An error or warning for one row of a batch."""
 
     row: int
-    """The place in the batch, from 0."""
+    """The zero-based index of the row in the batch."""
     field: str
     text: str
 
 
 class FillsContained(Result):
-    """What a batch of fills is about."""
+    """What a batch of fills covers."""
 
     extracted_at: datetime
-    """The time that its fills got."""
+    """The extract time that was assigned to its fills."""
     periods: tuple[FillPeriod, ...]
     dispensers: tuple[str, ...]
-    """Every number of its pharmacies."""
+    """Every identifier of its pharmacies."""
     stored_under: dict[str, str] = Field(default_factory=dict)
-    """The register's first number for each pharmacy that rows name by another."""
+    """The primary registered identifier of each pharmacy that the rows identify by another one."""
 
 
 class ImportedRows(Result):
-    """What became of the rows of a batch. Each is stored, repeated or refused."""
+    """The outcome of a batch. Each row is stored, unchanged (`repeated`) or rejected (`refused`)."""
 
     seq: int
-    """The number of the message that was handled. A duplicate gets the first one's answer."""
+    """The sequence number of the message that was handled. A duplicate gets the original message's reply."""
     stored: int
     repeated: int
-    """How many rows changed nothing, because the store has them, or has something that wins over them."""
+    """How many rows changed nothing, because the database already has them or has data that takes precedence."""
     refused: tuple[RefusedRow, ...]
     warnings: tuple[RefusedRow, ...] = ()
-    """What an operator should know about rows that were taken."""
+    """Warnings for the operator about rows that were accepted."""
     contained: FillsContained | None = None
     """Only for fills, and not if release 0.4.0 or an earlier one handled the batch."""
     unknown_drugs: int | None = None
-    """How many of the fills have an NDC that the drug table lacks. None without a drug table, and for other rows."""
+    """How many fills have an NDC that is not in the drug table. Null without a drug table, and for other rows."""
 
 
 class ImportStarted(Message):
-    """An operator begins an import. The audit trail keeps who it is, and why."""
+    """An operator begins an import. The audit trail records who, and why.
+
+    ``what`` names the data that is imported, such as ``accounts``, and ``why`` is the reason.
+    """
 
     about = ""
     rights = allow()
@@ -201,9 +213,10 @@ class PlannedInvitations(Result):
 
 
 class ImportInvitations(Message):
-    """An operator invites the imported users who are active and have no password. Each gets one e-mail, ever.
+    """An operator invites the imported users who are active and have no password. Each is invited only once.
 
-    At most ``per_day`` are sent a day, today too. With 0, those that are not sent yet are dropped.
+    At most ``per_day`` emails are sent each day, including today. A value of 0 cancels the invitations that are not sent
+    yet.
     """
 
     about = ""
@@ -213,8 +226,11 @@ class ImportInvitations(Message):
 
     per_day: int = Field(ge=0, le=INVITATIONS_MAX)
     step: Literal["line_up", "send"] | None = None
-    """Do only a part, so that others wait less for the database. ``line_up`` sends nothing yet. ``send`` invites some more of
-    today's share, by the ``per_day`` of the last line-up: repeat it until ``sent`` is 0."""
+    """Do only one step, to keep transactions short.
+
+    ``line_up`` queues the invitations without sending any. ``send`` sends some more of today's share, using the
+    ``per_day`` of the last ``line_up``. Repeat it until ``sent`` is 0.
+    """
 
 
 class Batch(Message):
@@ -224,9 +240,9 @@ class Batch(Message):
     rights = allow()
     returns = ImportedRows
     can_refusal_lapse: ClassVar[bool] = True
-    """Whether a refused row may fit later, for example when its account exists. Then each run tries the row again."""
+    """Whether a rejected row may be accepted later, for example once its account exists. Each run then retries it."""
     can_warning_lapse: ClassVar[bool] = False
-    """Whether a warning tells how things stand, not what the batch did. Then each run asks again."""
+    """Whether warnings describe the current state instead of the batch's effect. Each run then checks again."""
 
 
 class TableBatch(Batch):
@@ -236,33 +252,33 @@ class TableBatch(Batch):
 
 
 class LenientRow(Part):
-    """The base class of rows that an earlier system has accepted. They are read without their bad optional cells."""
+    """The base class of rows that the previous system has accepted. Their invalid optional cells are dropped."""
 
     _left_out: Mapping[str, ErrorDetails] | None = None
 
     @property
     def left_out(self) -> Mapping[str, ErrorDetails]:
-        """Return what was wrong with each cell that was left out."""
+        """Return the validation error of each cell that was dropped."""
         return self._left_out or {}
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:  # noqa: ARG003 - subclasses look at the other cells
-        """Return whether the row is better taken without this cell than refused."""
+        """Return whether dropping this cell is better than rejecting the row."""
         return not cls.model_fields[name].is_required()
 
     @model_validator(mode="wrap")
     @classmethod
-    def _without_bad_cells(cls, cells: Any, read: ModelWrapValidatorHandler[Self]) -> Self:
+    def _drop_invalid_cells(cls, cells: Any, read: ModelWrapValidatorHandler[Self]) -> Self:
         try:
             return read(cells)
         except ValidationError as error:
-            left_out = {
-                name: detail
-                for detail in error.errors(include_input=False)
-                if detail["loc"]
-                and detail["type"] != "extra_forbidden"
-                and cls.can_lack(name := str(detail["loc"][0]), cells)
-            }
+            left_out = {}
+            for detail in error.errors(include_input=False):
+                if not detail["loc"] or detail["type"] == "extra_forbidden":  # It is not about a known cell.
+                    continue
+                name = str(detail["loc"][0])
+                if cls.can_lack(name, cells):
+                    left_out[name] = detail
             if not left_out:
                 raise
         row = read({name: cell for name, cell in cells.items() if name not in left_out})
@@ -271,7 +287,7 @@ class LenientRow(Part):
 
 
 class ImportedDispenser(LenientRow):
-    """Describe a dispenser, with its closing day and one exemption. Further exemptions are further rows."""
+    """A dispenser, with its closing date and one exemption. Use additional rows for additional exemptions."""
 
     dea: Dea | None = None
     npi: Npi | None = None
@@ -289,27 +305,31 @@ class ImportedDispenser(LenientRow):
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
-        """Keep an exemption whole. Without its end it would last for good, and no later import changes it."""
+        """Never drop part of an exemption. Without its end date it would be permanent, and no later import changes it."""
         return not name.startswith("exempt") and super().can_lack(name, cells)
 
     @model_validator(mode="after")
-    def _is_complete(self) -> Self:
+    def _require_an_identifier(self) -> Self:
         if not (self.dea or self.npi or self.ncpdp):
-            wrong = [f", and {name} is not a valid number" for name in ("dea", "npi", "ncpdp") if name in self.left_out]
-            raise ValueError("needs at least one of dea, npi and ncpdp" + "".join(wrong))
-        if (self.exemption or self.exempt_from_on or self.exempt_to_on) and not (
-            self.exemption and self.exempt_from_on
-        ):
+            explanations = [
+                f", and {name} is not a valid number" for name in ("dea", "npi", "ncpdp") if name in self.left_out
+            ]
+            raise ValueError("needs at least one of dea, npi and ncpdp" + "".join(explanations))
+        self._check_exemption()
+        return self
+
+    def _check_exemption(self) -> None:
+        has_any_field = self.exemption or self.exempt_from_on or self.exempt_to_on
+        if has_any_field and not (self.exemption and self.exempt_from_on):
             raise ValueError("an exemption needs both exemption and exempt_from_on")
         if self.exemption == "temporarily_closed" and not self.exempt_to_on:
             raise ValueError("a temporary closing needs exempt_to_on")
         if self.exempt_from_on and self.exempt_to_on and self.exempt_to_on < self.exempt_from_on:
             raise ValueError("exempt_to_on is before exempt_from_on")
-        return self
 
 
 class ImportDispensers(TableBatch):
-    """An import brings dispensers. A row replaces earlier data, but removes no number, address, submitter or closing day."""
+    """Import dispensers. A row replaces earlier data, but removes no identifier, address, submitter or closing date."""
 
     sample = (
         '{"rows": [{"dea": "FE1234563", "name": "Example Pharmacy", "dispenser_kind": "pharmacy", '
@@ -320,7 +340,10 @@ class ImportDispensers(TableBatch):
 
 
 class ImportedLicense(LenientRow):
-    """Describe the holder of a CSP registration as it was at ``as_of``. Without it, any report here wins over the row."""
+    """The holder of a CSP (state controlled substance) registration, as of the time ``as_of``.
+
+    Without ``as_of``, any status that was reported to this system takes precedence over the row.
+    """
 
     csp_number: Number
     name: OrBlank[Line] = None
@@ -332,13 +355,13 @@ class ImportedLicense(LenientRow):
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
-        """Let no bad cell hide the end of a registration: neither a revocation, nor the expiry of an active one."""
-        decides = name == "as_of" or (name == "expires_on" and cells.get("status") == "active")
-        return not decides and super().can_lack(name, cells)
+        """Never let an invalid cell hide the end of a registration: a revocation, or the expiration of an active one."""
+        affects_validity = name == "as_of" or (name == "expires_on" and cells.get("status") == "active")
+        return not affects_validity and super().can_lack(name, cells)
 
 
 class ImportLicenses(TableBatch):
-    """An import brings holders of CSP registrations (rule 5)."""
+    """Import holders of CSP (state controlled substance) registrations (rule 5)."""
 
     sample = (
         '{"rows": [{"csp_number": "CSP.0012345", "name": "Kim Birch", "status": "active", "expires_on": "2031-02-28"}]}'
@@ -348,7 +371,7 @@ class ImportLicenses(TableBatch):
 
 
 class ImportedDocument(Part):
-    """Refer to a document that the earlier system accepted (rule 62)."""
+    """A reference to a document that the previous system accepted (rule 62)."""
 
     location: Line
     media_type: MediaType
@@ -357,7 +380,7 @@ class ImportedDocument(Part):
 
 
 class ImportedAccount(Applicant, LenientRow):
-    """Describe an account with its form. It keeps its id, and gets no password."""
+    """An account with its registration form. It keeps its ID, and is created without a password."""
 
     account_id: Reference
     email: Email
@@ -381,7 +404,7 @@ class ImportedAccount(Applicant, LenientRow):
 
 
 class ImportAccounts(TableBatch):
-    """An import brings approved accounts. An account that exists is never changed."""
+    """Import approved accounts. An existing account is never changed."""
 
     can_warning_lapse = True
     sample = (
@@ -394,7 +417,7 @@ class ImportAccounts(TableBatch):
 
 
 class ImportedLink(Part):
-    """Describe the approved link of a delegate to a supervisor, by the ids of their accounts."""
+    """An approved link between a delegate and a supervisor, given by their account IDs."""
 
     delegate_id: Reference
     supervisor_id: Reference
@@ -402,7 +425,7 @@ class ImportedLink(Part):
 
 
 class ImportDelegates(TableBatch):
-    """An import brings links of delegates (rule 7). A link that was ended here stays ended."""
+    """Import the links between delegates and supervisors (rule 7). A link that was ended in this system stays ended."""
 
     can_warning_lapse = True
     sample = '{"rows": [{"delegate_id": "U-1003", "supervisor_id": "U-1002", "linked_on": "2022-05-06"}]}'
@@ -411,7 +434,7 @@ class ImportDelegates(TableBatch):
 
 
 class ImportedReview(Part):
-    """Describe a past review of a patient's record. That of a delegate counts for the supervisor ``on_behalf_of``."""
+    """A past review of a patient's record. A delegate's review counts for the supervisor in ``on_behalf_of``."""
 
     reviewer: Reference
     on_behalf_of: Reference | None = None
@@ -420,7 +443,7 @@ class ImportedReview(Part):
 
 
 class ImportReviews(TableBatch):
-    """An import brings past reviews (rules 51, 56). The account may be closed by now, and the link may have ended."""
+    """Import past reviews (rules 51, 56). The account may have been closed since, and the delegate link may have ended."""
 
     sample = (
         '{"rows": [{"reviewer": "U-1002", "reviewed_at": "2025-11-03T14:30:00Z", "patient": {"last_name": "Example", '
@@ -431,17 +454,17 @@ class ImportReviews(TableBatch):
 
 
 class BatchRange(Part):
-    """Name the batches whose message numbers (``seq`` in their answers) lie between two numbers, inclusive."""
+    """An inclusive range of batches, given by their sequence numbers (``seq`` in their replies)."""
 
     first_seq: _Seq
     last_seq: _Seq
 
 
 class ImportFills(TableBatch):
-    """An import brings fills (rules 49, 130). What a pharmacy has sent here wins over them.
+    """Import fills (rules 49, 130). Records that a pharmacy has sent to this system take precedence.
 
-    A row has the segments PHA, PAT, DSP, PRE, CDI and AIR of one fill. ``extracted_at`` orders extracts; without it, the time of
-    arrival does. ``exemptions`` is empty, or has an entry for each row.
+    Each row has the ASAP segments PHA, PAT, DSP, PRE, CDI and AIR of one fill. ``extracted_at`` determines the order of
+    extracts, and defaults to the time of arrival. ``exemptions`` is either empty or has an entry for each row.
     """
 
     can_refusal_lapse = False
@@ -458,11 +481,14 @@ class ImportFills(TableBatch):
     rows: Annotated[tuple[Annotated[str, StringConstraints(max_length=FILL_CHARS_MAX)], ...], Items(ROWS_MAX, least=1)]
     exemptions: Annotated[tuple[Exempt | None, ...], Items(ROWS_MAX)] = ()
     earlier_batches: Annotated[tuple[BatchRange, ...], Items(BATCH_RANGES_MAX)] | None = None
-    """The earlier batches of an extract that has no ``extracted_at``. A new row is refused if one of them, or a batch with the
-    same time, has its record key for another drug or patient."""
+    """The earlier batches of an extract that has no ``extracted_at``.
+
+    A new row is rejected if one of them, or a batch with the same time, has the same record key for another drug or
+    patient.
+    """
 
     @model_validator(mode="after")
-    def _fits_together(self) -> Self:
+    def _check_consistency(self) -> Self:
         if self.separator == self.terminator:
             raise ValueError("separator and terminator must differ")
         if self.exemptions and len(self.exemptions) != len(self.rows):
@@ -474,7 +500,7 @@ class PharmacyMonth(Result):
     """The active imported fills of one pharmacy in one month, compared with an extract."""
 
     dispenser: str
-    """The pharmacy's first number in the register, or else the number under which the fills are stored."""
+    """The pharmacy's primary registered identifier, or else the one under which the fills are stored."""
     month: str
     """The month filled, like 2026-01."""
     missing: int
@@ -498,11 +524,11 @@ class ComparedFills(Result):
     pharmacy_months: tuple[PharmacyMonth, ...] = ()
     """The same page by pharmacy and month, if ``by_pharmacy`` was set."""
     next_seq: int | None
-    """The ``after_seq`` for the next page, or None after the last."""
+    """The ``after_seq`` for the next page, or null after the last page."""
 
 
 class ImportComparison(Message):
-    """An operator asks how many imported fills an extract lacks. The answer counts one page of the store."""
+    """An operator counts the imported fills that are missing from an extract. Each reply covers one page of fills."""
 
     about = ""
     rights = allow()
@@ -514,28 +540,29 @@ class ImportComparison(Message):
     extracted_at: Moment
     periods: Annotated[tuple[FillPeriod, ...], Items(ROWS_MAX, least=1)]
     dispensers: Annotated[tuple[ShortLine, ...], Items(_LISTED_MAX)] = ()
-    """Count only the fills of these numbers. Without any, count all."""
+    """Count only the fills of these pharmacies. If it is empty, count all."""
     batch_seqs: Annotated[tuple[_Seq, ...], Items(_LISTED_MAX)] = ()
-    """The batches of an extract without a time of its own. ``extracted_at`` is then the time that the last one got."""
+    """The batches of an extract that has no time of its own. ``extracted_at`` is then the time assigned to the last one."""
     after_seq: _Seq = 0
     before_seq: _Seq | None = None
-    """Leave out what this message and later ones have stored."""
+    """Ignore what was stored by the message with this sequence number and by later ones."""
     by_pharmacy: bool = False
     """Also count the fills of each pharmacy in each month."""
 
 
 class WithdrawnFills(Result):
-    """How many fills one message withdrew."""
+    """How many fills one message voided."""
 
     withdrawn: int
     next_seq: int | None
-    """The ``after_seq`` for the next message, or None if no fill is left."""
+    """The ``after_seq`` for the next message, or null if no fill is left."""
 
 
 class ImportWithdrawal(Message):
-    """An operator withdraws imported fills that a complete extract lacks (rule 130). What a pharmacy has sent here stays.
+    """An operator voids the imported fills that are missing from a complete extract (rule 130).
 
-    Send it only after every row of the extract was imported with this ``extracted_at``.
+    Records that a pharmacy has sent to this system are kept. Send this message only after every row of the extract has
+    been imported with this ``extracted_at``.
     """
 
     about = ""

@@ -1,4 +1,10 @@
-"""Lists that a portal shows to its users: what our e-mails ask them to look at. Answers to users are encrypted (rule 108)."""
+"""Define the paginated lists that a portal shows to its users: the request, the page, and the most common row types.
+
+Replies to users are encrypted (rule 108). ``Shown`` is the base class of rows, and ignores unknown fields.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes.
+"""
 
 from __future__ import annotations
 
@@ -85,29 +91,37 @@ ListName = Literal[
     "uncorrected_files",
 ]
 PUBLIC_LISTS: Final = frozenset({"programme", "terms"})
-"""The lists that need no reader."""
+"""The lists that can be read without signing in."""
 Mark = Annotated[
     str,
     StringConstraints(max_length=200),
     Format(r"^[\x20-\x7e]+$", "must be a text from an earlier page, in printable ASCII"),
 ]
-"""The place where a page begins, from ``next`` in the page before."""
+"""A page cursor (the ``next`` value of the previous page), or a row's ID."""
 
 
 class ListRequested(Message):
     """A user reads a list, such as the reviews that are due.
 
-    ``reader`` is an account, ``applicant`` a registration, ``administrator`` and ``staff`` (of support) are e-mail addresses.
-    ``address`` belongs to someone who has proved that it is theirs, with a one-time link. Exactly one of them has a value,
-    or none for a public list. ``state`` and ``search`` narrow the lists that offer them.
-    A delegate names the supervisor in ``on_behalf_of``. ``only`` selects the row with this id. ``after`` begins a further page.
+    Set exactly one of the following fields to identify the user, or none for a public list:
+
+    * ``reader``: an account ID.
+    * ``applicant``: a registration ID.
+    * ``administrator``, ``staff``: the email address of an administrator or a member of the support staff.
+    * ``address``: an email address that its owner has verified through a one-time link.
+
+    ``state`` and ``search`` filter the lists that support them. A delegate names the supervisor in ``on_behalf_of``.
+    ``only`` selects one row by ID. ``after`` is the ``next`` cursor of the previous page.
     """
 
     about = "list"
     acted_by = person(
-        reader="account_holders", applicant="applicants", administrator="administrators", staff="administrators",
+        reader="account_holders",
+        applicant="applicants",
+        administrator="administrators",
+        staff="administrators",
         address="account_holders",
-    )  # fmt: skip
+    )
     rights = allow(
         reader="user", applicant="applicant_or_user", administrator="administrator", staff="staff", address="anyone"
     )
@@ -136,14 +150,14 @@ class ListRequested(Message):
 
     @model_validator(mode="after")
     def _has_one_reader(self) -> ListRequested:
-        named = sum(getattr(self, name) is not None for name in self.acted_by)
-        if named > 1 or (named == 0 and self.list not in PUBLIC_LISTS):
+        reader_count = sum(getattr(self, name) is not None for name in self.acted_by)
+        if reader_count > 1 or (reader_count == 0 and self.list not in PUBLIC_LISTS):
             raise ValueError("needs exactly one of reader, applicant, administrator, staff and address")
         return self
 
 
 class ListedPatient(Shown):
-    """Name a patient. ``patient_id`` is what ``review.recorded`` takes."""
+    """A patient. Use ``patient_id`` in ``review.recorded``."""
 
     patient_id: str
     last_name: str = ""
@@ -161,11 +175,11 @@ class DueReview(Shown):
 
 
 class RaisedAlert(Shown):
-    """A patient's records reached a threshold on a day (rule 29). It never judges the patient.
+    """A patient's records reached a clinical threshold on a date (rule 29). It is not a judgment of the patient.
 
-    With ``is_doubtful``, that holds only if other records, which are probably this patient's, are counted too.
-    With ``has_doubted_fill``, it holds only if an impossible days' supply is really a month, or if a fill that may be reported
-    twice is really two. The report then says "cannot tell".
+    With ``is_doubtful``, this is true only if other records that probably belong to this patient are counted too. With
+    ``has_doubted_fill``, it is true only if an implausible days' supply is really a month, or if a possible duplicate is
+    really a second fill. The patient report then shows the result as undetermined.
     """
 
     patient: ListedPatient
@@ -196,13 +210,15 @@ class LinkedPerson(Shown):
 
 
 Standing = Literal["applicant", "active", "suspended", "closed"]
+"""The status of a delegate's or supervisor's account."""
 
 
 class DelegateLink(Shown):
-    """A link, or a request for one (rules 7, 23). ``registration`` tells that the delegate has no account yet.
+    """A link between a delegate and a supervisor, or a request for one (rules 7, 23).
 
-    An approved link gives access while both sides are ``active``. On the supervisor's own list, an approved link has
-    ``roster_due_on``, the day from which the roster needs a new confirmation.
+    ``registration`` means that the delegate has no account yet. An approved link gives access while both parties are
+    ``active``. On the supervisor's own list, an approved link has ``roster_due_on``, the date on which the roster must be
+    confirmed again.
     """
 
     delegate: LinkedPerson
@@ -218,7 +234,7 @@ class DelegateLink(Shown):
 
 
 class EndedLink(Shown):
-    """A link that was refused or has ended (rule 23)."""
+    """A delegate link that was rejected or has ended (rule 23)."""
 
     delegate: LinkedPerson
     supervisor: LinkedPerson
@@ -227,7 +243,7 @@ class EndedLink(Shown):
 
 
 class ListedStep(Shown):
-    """What happened to a ticket or case. Only staff see who did it, and the ticket's ``category`` after it."""
+    """One action in the history of a ticket or case. Only staff see who took it (``by``) and the resulting ``category``."""
 
     act: str
     by: str | None = None
@@ -238,9 +254,9 @@ class ListedStep(Shown):
 
 
 class ListedTicket(Shown):
-    """A ticket with its steps (rules 70–75). ``next_acts`` are the steps that the reader can take now.
+    """A ticket with its history (rules 70–75). ``next_acts`` are the actions that the reader can take now.
 
-    Only staff get the last four fields. ``respond_by`` and ``resolve_by`` are there until these targets end.
+    Only staff get the last four fields. ``respond_by`` and ``resolve_by`` are present while these targets apply.
     """
 
     ticket_id: str
@@ -262,10 +278,11 @@ class ListedTicket(Shown):
 
 
 class ConductCase(Shown):
-    """A misconduct case with its steps (rules 25, 64). ``next_acts`` are the steps that it allows now.
+    """A misconduct case with its history (rules 25, 64). ``next_acts`` are the actions that are possible now.
 
-    ``account_email`` is the address that the reporter gave. ``account_name`` is there if the case is about an existing account.
-    ``is_automatic`` tells that the workers opened it, for example after repeated refusals (rule 116).
+    ``what`` is the type of misconduct. ``account_email`` is the address that the complainant gave, and ``account_name``
+    is present if the case is about an existing account. ``is_automatic`` means that the workers opened the case, for
+    example after repeated denials (rule 116).
     """
 
     case_id: str
@@ -286,7 +303,10 @@ class ConductCase(Shown):
 
 
 class ListedDocument(Shown):
-    """A document of a registration. ``location`` is what the portal gave (rule 62)."""
+    """A document of a registration. ``location`` is the portal's own reference (rule 62).
+
+    ``document`` is its type, and ``lacks`` lists its deficiencies.
+    """
 
     document_id: str
     document: str
@@ -301,7 +321,7 @@ class ListedDocument(Shown):
 
 
 class Question(Shown):
-    """A question of an administrator to the applicant (rule 6)."""
+    """An administrator's question to the applicant (rule 6)."""
 
     question: str
     asked_at: Moment
@@ -316,11 +336,12 @@ class AskedSupervisor(LinkedPerson):
 
 
 class ListedRegistration(Shown):
-    """A registration with its form. ``missing`` says what it needs before the approval.
+    """A registration with its form. ``missing`` lists what is still required for approval.
 
-    ``expires_on`` is there while the applicant must act (rule 12). ``trained`` is there if the role needs a training.
-    ``listed_by`` has the agencies that list the address, if the form names none of them. The approval confirms one (rule 8).
-    Only administrators get ``decided_by``, a document's ``added_by`` and, until the decision, ``warnings``.
+    ``expires_on`` is present while the applicant must act (rule 12), and ``trained`` if the role requires training. If
+    the form names none of the agencies that list the applicant's address, ``listed_by`` has those agencies, and the
+    approval confirms one (rule 8). Only administrators get ``decided_by``, a document's ``added_by`` and, until the
+    decision, ``warnings``.
     """
 
     registration_id: str
@@ -346,11 +367,11 @@ class ListedRegistration(Shown):
 
 
 class Submission(Shown):
-    """A file or list of records. ``report`` is a SubmissionReport, on the reader's pharmacies only (rule 47).
+    """A submitted file or list of records. ``report`` is a SubmissionReport for the reader's pharmacies only (rule 47).
 
-    Only people get ``fill`` and ``zero_days``, and only for a submission about one pharmacy. ``fill`` is for a contact's single
-    record, until a later report changes it. ``zero_days`` has the first and last day of each zero report.
-    ``entered_by`` is the address of the contact who sent it through a portal.
+    ``fill`` and ``zero_days`` are returned only to users, not to senders, and only for a submission about one pharmacy.
+    ``fill`` is the record that a contact entered, until a later submission changes it. ``zero_days`` has the first and
+    last day of each zero report. ``entered_by`` is the email address of the contact who submitted it through a portal.
     """
 
     transaction: str
@@ -364,12 +385,13 @@ class Submission(Shown):
 
 
 class OpenError(Shown):
-    """A record that is not stored yet (rule 47).
+    """A rejected record that has not been corrected yet (rule 47).
 
-    The first five fields find its correction. They are empty if they were themselves wrong. Then any value fits.
-    Each of ``faults`` is a ReportedFault. Only people get ``error_id``, for ``dispenser.error_dismissed``. With ``only``, they
-    also get ``stored_fills``: the active records that fit the five fields.
-    If ``problem`` is ``failed_file``, the item stands for a whole file.
+    The first five fields are used to match its correction. A field that was itself invalid is empty, and matches any
+    value. Each item of ``faults`` is a ReportedFault. If ``problem`` is ``failed_file``, the row stands for a whole file.
+
+    Only users, not senders, get ``error_id``, for ``dispenser.error_dismissed``. With ``only``, they also get
+    ``stored_fills``: the active records that match the five fields.
     """
 
     dispenser: str
@@ -388,7 +410,7 @@ class OpenError(Shown):
 
 
 class MissingDays(Shown):
-    """A pharmacy without a report from ``missing_from`` on (rule 42). It has ``missing_to`` if it reported later days."""
+    """A pharmacy that has not reported since ``missing_from`` (rule 42). ``missing_to`` is set if it reported later days."""
 
     dispenser: str
     name: str
@@ -428,9 +450,9 @@ Item = (
 
 
 class ListPage(Shown):
-    """One page of a list. ``next`` is the value of ``after`` for the next page. The last page has none.
+    """One page of a list. Send ``next`` as ``after`` to get the next page. The last page has no ``next``.
 
-    The client compares ``message_id`` with its question, because anyone can encrypt to a public key.
+    Verify that ``message_id`` matches your request, because anyone can encrypt to a public key.
     """
 
     message_id: str

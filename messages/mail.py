@@ -1,6 +1,10 @@
-"""Messages about e-mails that came back (RFC 3464).
+"""Messages about bounced emails (RFC 3464).
 
-These messages decide who gets no e-mail. So only the bounce reader may have the right to publish ``mail.#`` (rule 61).
+These messages determine which addresses are suppressed, so only the bounce reader should be allowed to publish ``mail.#``
+(rule 61).
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes.
 """
 
 from __future__ import annotations
@@ -24,22 +28,23 @@ _OTHER_CAUSE = re.compile(
     r"\b(?:block|black-?list|spam|reputation|polic[iy]|preference|denied|sender|too many|limit|quota|full)",
     re.IGNORECASE,
 )
-"""Words for a refusal of the sender, or for a limit."""
+"""Words which indicate that the sender was blocked or a limit was reached."""
 
 
 def is_mailbox_gone(status: str, reply: str = "") -> bool:
-    """Return whether a status says that the mailbox does not exist. Every other status, known or not, says no.
+    """Return whether a status means that the mailbox does not exist. Any other status, known or not, does not.
 
-    Some servers give 5.1.1 for any refusal of a recipient. So a ``reply`` whose words name another cause says no, too.
+    Some servers use 5.1.1 for every rejected recipient, so the result is also False if the ``reply`` text names another
+    cause.
     """
     without_addresses = " ".join(word for word in reply.split() if "@" not in word)
     return status in _GONE and not _OTHER_CAUSE.search(without_addresses)
 
 
 class MailBounced(Message):
-    """An e-mail came back, because of a permanent or a temporary problem.
+    """An email bounced, because of a permanent or a temporary problem.
 
-    With a ``status``, it is permanent only if the status says that the mailbox is gone.
+    If ``status`` is set, the bounce is permanent only if that status means that the mailbox does not exist.
     """
 
     about = "address"
@@ -52,7 +57,7 @@ class MailBounced(Message):
 
 
 class MailAddressRestored(Message):
-    """An administrator says that an address accepts e-mail again."""
+    """An administrator lifts the suppression of an address that accepts email again."""
 
     about = "address"
     rights = allow(actor="administrator")

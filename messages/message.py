@@ -1,4 +1,9 @@
-"""The base class of all messages, their field types, and the list of all kinds."""
+"""Define the base class of all messages, the common field types, and the registry of message types.
+
+A message's kind is its type name, such as ``ticket.opened``, and its family is the part before the dot. The sender is the
+program that publishes a message, and the acting person is the user on whose behalf it does so. A standing is the role
+that the acting person must have, such as ``administrator``. A sealed value is encrypted with the workers' public key.
+"""
 
 from __future__ import annotations
 
@@ -47,38 +52,43 @@ _EMAIL = re.compile(
     r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+(\.[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+)*"
     r"@[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?)+"
 )
-_ADDRESS = re.compile(r"//|\.\w+/|\S@\S")
+_WEB_OR_EMAIL_ADDRESS = re.compile(r"//|\.\w+/|\S@\S")
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\u200e\u200f\u202a-\u202e\u2066-\u2069]")
 _CONTROL_OR_BREAK = re.compile(r"[\x00-\x1f\x7f\u2028\u2029\u200e\u200f\u202a-\u202e\u2066-\u2069]")
 _SEALED = re.compile(r"(?=.{64,4096}\Z)[a-z0-9-]{1,32}\.[A-Za-z0-9_-]+")
 
 
 Group = Literal["applicants", "account_holders", "supervisors", "administrators"]
-"""The groups of people for whom a broker user may send messages (rule 61). Administrators include support staff."""
+"""The groups of people on whose behalf a broker user may send messages (rule 61). Administrators include support staff."""
 GROUPS: tuple[Group, ...] = get_args(Group)
 
-_GROUP_OF: Mapping[Standing, Group | Literal["anyone"]] = {
-    "anyone": "anyone", "contact": "anyone", "applicant": "applicants", "applicant_or_user": "applicants",
-    "supervisor": "supervisors", "staff": "administrators", "administrator": "administrators",
+_GROUP_BY_STANDING: Mapping[Standing, Group | Literal["anyone"]] = {
+    "anyone": "anyone",
+    "contact": "anyone",
+    "applicant": "applicants",
+    "applicant_or_user": "applicants",
+    "supervisor": "supervisors",
+    "staff": "administrators",
+    "administrator": "administrators",
     "programme_manager": "administrators",
-}  # fmt: skip
-"""The group that a standing implies. People of all other standings are account holders."""
+}
+"""The group that each standing implies. All other standings imply ``account_holders``."""
 
 
 def person(**groups: Group | Literal["anyone"]) -> Mapping[str, Group | Literal["anyone"]]:
-    """Name the field with the acting person, and the group of that person."""
+    """Build ``acted_by``: each keyword is a field that identifies the acting person, and its value is that person's group."""
     return MappingProxyType(groups)
 
 
 def codes(*named: str, **explained: tuple[str, str]) -> Mapping[str, tuple[str, str] | None]:
-    """Name codes that are explained elsewhere, and explain new ones: ``code=("Why.", "What to do.")``."""
+    """Build ``refusals``: list error codes that are explained elsewhere, and explain new ones as ``code=(cause, remedy)``."""
     return MappingProxyType(dict.fromkeys(named) | explained)
 
 
 def publishes(*named: str, **described: Mapping[str, str]) -> Mapping[str, Mapping[str, str] | None]:
-    """Name events that are described elsewhere, and describe new ones of the model's family.
+    """Build ``events``: list events that are described elsewhere, and describe new ones of the model's family.
 
-    On a ticket, ``rated={"stars": "number"}`` is ``ticket.rated``. ``events.toml`` explains the words for the content.
+    In a ticket message, ``rated={"stars": "number"}`` defines ``ticket.rated``. ``events.toml`` explains the field types.
     """
     return MappingProxyType(dict.fromkeys(named) | described)
 
@@ -89,9 +99,10 @@ def class_prefix(family: str) -> str:
 
 
 class Message(BaseModel):
-    """The base class of all messages. Unknown fields and wrong types are refused.
+    """The base class of all messages. Unknown fields and wrong types are rejected.
 
-    The class name is the kind: ``RegistrationSubmitted`` in the module ``registration`` is ``registration.submitted``.
+    The kind is derived from the class name: ``RegistrationSubmitted`` in the module ``registration`` is
+    ``registration.submitted``.
     """
 
     model_config = ConfigDict(frozen=True, strict=True, extra="forbid", allow_inf_nan=False, hide_input_in_errors=True)
@@ -100,33 +111,33 @@ class Message(BaseModel):
     family: ClassVar[str] = ""
     content_type: ClassVar[str] = JSON
     builds_on: ClassVar[str] = ""
-    """The field that names the prerequisite, such as the account.
+    """The field that identifies the message's prerequisite, such as an account.
 
     The handler raises ``Defer`` if it does not exist yet. The handler that creates it returns ``Done(brings=…)``.
     """
     about: ClassVar[str] = ""
-    """The field that names the record in the audit trail. Empty: the message has no record."""
+    """The field that identifies the affected record in the audit trail. Empty if there is no such record."""
     acted_by: ClassVar[Mapping[str, Group | Literal["anyone"]]] = person()
-    """The field with the acting person, and that person's group. Empty: the sender acts itself.
+    """The field that identifies the acting person, and that person's group. Empty if the sender acts on its own behalf.
 
-    It follows from ``rights``. Set it only if a group is another than the standing implies. Subclasses keep that group.
-    If there are two fields, the field ``by`` says who acts. Without ``by``, it is the field that has a value.
+    It is derived from ``rights``. Set it only to override the group that a standing implies; subclasses keep that group.
+    With two fields, the field ``by`` says which one acts. Without ``by``, it is the one that has a value.
     """
     sender_may_act: ClassVar[bool] = False
-    """Whether the sender may leave out the acting person and act itself. It then needs to speak for no group."""
+    """Whether the sender may omit the acting person and act on its own behalf. It then needs no group."""
     rights: ClassVar[Rights | None] = None
-    """What each acting person must be, and whom the message decides on. The workers do not start without it."""
+    """The role that each acting person must have, and what the message decides on. Workers do not start without it."""
     refusals: ClassVar[Mapping[str, tuple[str, str] | None]] = codes()
-    """The codes with which the handler refuses, defers or partly accepts the message. Those of base classes count too."""
+    """The codes with which the handler rejects, defers or partly accepts the message, in addition to inherited ones."""
     events: ClassVar[Mapping[str, Mapping[str, str] | None]] = publishes()
-    """The events that the handler can send. Those of base classes count too."""
+    """The events that the handler can publish, in addition to inherited ones."""
     returns: ClassVar[type[BaseModel] | None] = None
-    """The type of the answer's ``result``. For a kind with an ``answer_key``, it is the content of ``result.sealed``.
+    """The type of the reply's ``result``. For a kind with an ``answer_key``, it is the content of ``result.sealed``.
 
-    That content is a ``HistoryAnswer`` unless the kind says otherwise, and a ``ListPage`` in the family ``list``.
+    That content is a ``HistoryAnswer`` by default, and a ``ListPage`` in the family ``list``.
     """
     refuses_with: ClassVar[type[BaseModel] | None] = None
-    """The type of the ``result`` that some refusals carry."""
+    """The type of the ``result`` that some rejections carry."""
     sample: ClassVar[str] = ""
     """A valid body in JSON, from which `make docs` writes the file in ``samples/``. Empty: that file is written by hand."""
 
@@ -147,7 +158,7 @@ class Message(BaseModel):
 
     @property
     def record(self) -> object:
-        """Return the id of the record that the message is about, or None."""
+        """Return the ID of the record that the message is about, or None."""
         return getattr(self, self.about) if self.about else None
 
     @classmethod
@@ -156,36 +167,37 @@ class Message(BaseModel):
         super().__pydantic_init_subclass__(**kwargs)
         if (rights := vars(cls).get("rights")) is not None and "acted_by" not in vars(cls):
             implied = {
-                field: _GROUP_OF.get(standing, "account_holders") for field, standing in rights.standings.items()
+                field: _GROUP_BY_STANDING.get(standing, "account_holders")
+                for field, standing in rights.standings.items()
             }
             cls.acted_by = person(**{field: cls.acted_by.get(field, group) for field, group in implied.items()})
-        family = cls.__module__.rpartition(".")[2].removesuffix("_")  # `import` is a word of Python
-        rest = cls.__name__.removeprefix(class_prefix(family))
-        if rest == cls.__name__ or not rest:
-            return  # not a message, but a class that messages share
-        words = re.sub(r"(?<!^)(?=[A-Z])", "_", rest).lower()
+        family = cls.__module__.rpartition(".")[2].removesuffix("_")  # `import` is a Python keyword
+        unprefixed_name = cls.__name__.removeprefix(class_prefix(family))
+        if unprefixed_name == cls.__name__ or not unprefixed_name:
+            return  # This is a shared base class, not a message type.
+        snake_case_name = re.sub(r"(?<!^)(?=[A-Z])", "_", unprefixed_name).lower()
         cls.family = family
-        cls.kind = f"{family}." + re.sub(r"_v(\d+)$", r".v\1", words)
+        cls.kind = f"{family}." + re.sub(r"_v(\d+)$", r".v\1", snake_case_name)
 
 
 def declared(model: type[Message], what: Literal["refusals", "events"]) -> Mapping[str, Any]:
     """Return the codes or events of a model together with those of its base classes."""
-    return {name: value for one in reversed(model.__mro__) for name, value in vars(one).get(what, {}).items()}
+    return {name: value for base in reversed(model.__mro__) for name, value in vars(base).get(what, {}).items()}
 
 
 class Part(BaseModel):
-    """The base class of values inside a message. They are checked like the message itself."""
+    """The base class of objects nested in a message. They are validated like the message itself."""
 
     model_config = ConfigDict(frozen=True, strict=True, extra="forbid", allow_inf_nan=False, hide_input_in_errors=True)
 
 
 class Result(BaseModel):
-    """The base class of the results in answers. Unknown fields are ignored, because a later release may add some."""
+    """The base class of the results in replies. Unknown fields are ignored, because a later release may add some."""
 
     model_config = ConfigDict(frozen=True, hide_input_in_errors=True, use_attribute_docstrings=True)
 
     def as_json(self) -> dict[str, JsonValue]:
-        """Return the result as an answer carries it."""
+        """Return the result as a reply carries it."""
         return self.model_dump(mode="json")
 
 
@@ -197,7 +209,9 @@ class Items:
     """
 
     most: int
+    """The maximum number of items."""
     least: int | None = None
+    """The minimum number of items."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
         """Read a JSON list and turn it into a tuple."""
@@ -217,26 +231,26 @@ def _serialize(value: object, serialize: SerializerFunctionWrapHandler) -> objec
 
 
 def from_text(read: Callable[[str], object]) -> BeforeValidator:
-    """Read a text before the limits of its type apply. So a schema shows the clean form, and ordinary forms are accepted too."""
+    """Parse a string before its type's constraints apply. Schemas show the canonical form, but variants are accepted too."""
     return BeforeValidator(lambda value: read(value) if isinstance(value, str) else value)
 
 
-def _day(text: str) -> date:
+def _parse_date(text: str) -> date:
     try:
-        is_iso = len(text) == 10 and text[4] == text[7] == "-"  # every record has four dates, so this way must be short
+        is_iso = len(text) == 10 and text[4] == text[7] == "-"  # The fast path: every record has four dates.
         return date.fromisoformat(text) if is_iso else read_date(text)
     except ValueError:
         raise PydanticKnownError("date_type") from None
 
 
-def _email(value: str) -> str:
+def _validate_email(value: str) -> str:
     local, _, domain = value.rpartition("@")
     if len(local) > 64 or len(domain) > 253 or not _EMAIL.fullmatch(value):
         raise ValueError("is not an e-mail address")
     return value
 
 
-def _one_line(value: str) -> str:
+def _validate_line(value: str) -> str:
     if _CONTROL_OR_BREAK.search(value):
         raise ValueError("contains control characters")
     return value.strip() or value
@@ -248,47 +262,47 @@ def plain_line(text: str) -> str:
 
 
 def person_name(value: str) -> str:
-    """Return the name, or refuse a web or e-mail address. E-mails keep a name such as St.Clair from becoming a link."""
-    if _ADDRESS.search(value):
+    """Return the name, or refuse a web or email address. Emails keep a name such as St.Clair from becoming a link."""
+    if _WEB_OR_EMAIL_ADDRESS.search(value):
         raise ValueError("is not a person's name: it has a web or e-mail address")
     return value
 
 
-def _prose(value: str) -> str:
+def _validate_prose(value: str) -> str:
     if _CONTROL.search(value):
         raise ValueError("contains control characters")
     return value
 
 
 ANY_CASE = from_text(lambda text: text.strip().lower())
-"""Takes ``ACTIVE`` for ``active``, in a choice of words that comes from another system's table."""
+"""Accepts ``ACTIVE`` for ``active``, for choices that come from another system's table."""
 
 _Value = TypeVar("_Value")
 OrBlank = Annotated[_Value | None, from_text(lambda text: text if text.strip() else None)]
-"""A value that may be missing. An empty text or blanks are no value, as in a form or a table.
+"""An optional value for which an empty or blank string also means "missing", as in a form or a table.
 
-It is not for a field that names who acts: there, a value that got lost must not widen the sender's rights.
+Do not use it for the acting person: there, a value that was lost must not widen the sender's permissions.
 """
 
 Email = Annotated[
     str,
     StringConstraints(min_length=3, max_length=254),
-    AfterValidator(_email),
+    AfterValidator(_validate_email),
     from_text(lambda text: text.strip(" \t\u00a0")),
 ]
-"""One e-mail address in ASCII (RFC 5321, 5322 dot-atom). Comparisons ignore case (rule 2)."""
+"""One email address in ASCII (RFC 5321, 5322 dot-atom). Comparisons ignore case (rule 2)."""
 
-Line = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_one_line)]
+Line = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_validate_line)]
 """One line of text, without blanks around it. Control characters and characters that change the text direction are refused."""
 
-ShortLine = Annotated[str, StringConstraints(min_length=1, max_length=60), AfterValidator(_one_line)]
+ShortLine = Annotated[str, StringConstraints(min_length=1, max_length=60), AfterValidator(_validate_line)]
 """A short line of text, such as a name or a code."""
 
 PersonName = Annotated[ShortLine, AfterValidator(person_name)]
-"""The name of a person, or a part of it; never a web or e-mail address."""
+"""The name of a person, or a part of it; never a web or email address."""
 
 Phone = Annotated[str, StringConstraints(max_length=60), Format(PHONE_PATTERN, PHONE_ADVICE), from_text(plain_phone)]
-"""A telephone number, with or without an extension. E-mails show it, so it can never be a link."""
+"""A telephone number, with or without an extension. Emails show it, so it can never be a link."""
 
 Dea = Annotated[str, StringConstraints(min_length=9, max_length=9), from_text(read_dea)]
 """The DEA number of a pharmacy or an institution."""
@@ -300,15 +314,15 @@ Npi = Annotated[str, StringConstraints(min_length=10, max_length=10), from_text(
 """A National Provider Identifier."""
 
 Ncpdp = Annotated[str, StringConstraints(min_length=7, max_length=7), from_text(read_ncpdp)]
-"""The NCPDP provider id of a pharmacy."""
+"""The NCPDP provider ID of a pharmacy."""
 
 Zip = Annotated[ShortLine, AfterValidator(plain_zip)]
 """A ZIP code as five or nine digits, or a foreign postal code as it is."""
 
-Prose = Annotated[str, StringConstraints(min_length=1, max_length=4000), AfterValidator(_prose)]
+Prose = Annotated[str, StringConstraints(min_length=1, max_length=4000), AfterValidator(_validate_prose)]
 """A text of several lines."""
 
-LongProse = Annotated[str, StringConstraints(min_length=1, max_length=50_000), AfterValidator(_prose)]
+LongProse = Annotated[str, StringConstraints(min_length=1, max_length=50_000), AfterValidator(_validate_prose)]
 """A text of several pages."""
 
 Reference = Annotated[
@@ -318,10 +332,10 @@ Reference = Annotated[
         "must have up to 64 letters, digits, dots, dashes, colons or underscores, like REG-2026-1",
     ),
 ]
-"""An id that the sender chose, for example of a registration, account or ticket."""
+"""An ID that the sender chose, for example of a registration, account or ticket."""
 
 
-def _sealed(value: object) -> object:
+def _validate_sealed(value: object) -> object:
     if isinstance(value, str) and not _SEALED.fullmatch(value):
         raise PydanticCustomError("not_sealed", "is not sealed")
     return value
@@ -331,9 +345,11 @@ Sealed = Annotated[
     str,
     StringConstraints(min_length=64, max_length=4096, pattern=r"^[a-z0-9-]{1,32}\.[A-Za-z0-9_-]+$"),
     Field(json_schema_extra={"writeOnly": True}),
-    BeforeValidator(_sealed),  # runs first, so the sender gets one clear error instead of a length or a pattern
+    BeforeValidator(
+        _validate_sealed
+    ),  # runs first, so the sender gets one clear error instead of a length or a pattern
 ]
-"""A secret, sealed with the workers' public key: ``<key id>.<base64url of a libsodium sealed box>`` (rule 38)."""
+"""A secret, encrypted with the workers' public key: ``<key id>.<base64url of a libsodium sealed box>`` (rule 38)."""
 
 
 OptionalSealed = Annotated[Sealed | None, Field(json_schema_extra={"writeOnly": True})]
@@ -348,24 +364,24 @@ def is_sealed(value: str) -> bool:
 Moment = Annotated[
     AwareDatetime, Field(ge=datetime(FIRST_YEAR, 1, 1, tzinfo=UTC), lt=datetime(9999, 12, 31, tzinfo=UTC))
 ]
-"""A date and time with its time zone. It is stored as UTC."""
+"""A timestamp with a time zone. It is stored in UTC."""
 
-AnyDay = Annotated[date, from_text(_day)]
+AnyDay = Annotated[date, from_text(_parse_date)]
 """A date, also as people write it: 1/31/1980."""
 
-Day = Annotated[date, Field(ge=date(FIRST_YEAR, 1, 1)), from_text(_day)]
-"""A date without a time. The year 9999 may stand for "without end"."""
+Day = Annotated[date, Field(ge=date(FIRST_YEAR, 1, 1)), from_text(_parse_date)]
+"""A date without a time. The year 9999 may stand for "no end date"."""
 
 
 def normalise_address(email: str) -> str:
-    """Return the form of an e-mail address in which two addresses are compared, without regard to case (rule 2)."""
+    """Return the form of an email address in which two addresses are compared, without regard to case (rule 2)."""
     return email.casefold()
 
 
 @cache
 def kinds() -> Mapping[str, type[Message]]:
-    """Return the class of each kind. A new class in a module of this package is found without further entry."""
-    found: dict[str, type[Message]] = {}
+    """Return the model class of each kind. New classes in this package's modules are discovered automatically."""
+    models_by_kind: dict[str, type[Message]] = {}
     for module in pkgutil.iter_modules(messages.__path__, "messages."):
         if module.ispkg or module.name.startswith("messages._"):
             continue
@@ -376,13 +392,13 @@ def kinds() -> Mapping[str, type[Message]]:
                 and value.__module__ == module.name
                 and value.kind
             ):
-                found[value.kind] = value
-    return MappingProxyType(dict(sorted(found.items())))
+                models_by_kind[value.kind] = value
+    return MappingProxyType(dict(sorted(models_by_kind.items())))
 
 
 @cache
 def is_private(kind: str) -> bool:
-    """Return whether this kind asks for an encrypted answer. It may name a patient, so its body is never stored (rule 111)."""
+    """Return whether this kind requests an encrypted reply. Its body may name a patient, so it is never stored (rule 111)."""
     model = kinds().get(kind)
     return kind.startswith("history.") if model is None else "answer_key" in model.model_fields
 
@@ -403,6 +419,6 @@ def field_names() -> frozenset[str]:
     """Return the names of all fields of all models. Another name in a body may be anything, even a patient's name."""
     kinds()  # imports all models
     models: list[type[BaseModel]] = [Message, Part]
-    for model in models:
+    for model in models:  # Subclasses are appended during the loop.
         models += model.__subclasses__()
     return frozenset(name for model in models for name in model.model_fields)

@@ -1,4 +1,11 @@
-"""Messages about patients: which records belong to one person, and alerts from users (rule 28)."""
+"""Messages about patients: which records belong to the same person, and the alerts that users post (rule 28).
+
+A proposal is a possible patient match, or a possible mix-up of two people, that an administrator must decide on.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``returns`` is
+the type of the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -33,18 +40,21 @@ __all__ = [
 ]
 
 PatientKey = Annotated[str, Format(r"^[0-9a-f]{32}$", "must have 32 hexadecimal digits in lower case (0 to 9, a to f)")]
-"""The key that the programme computes from the identifying facts."""
+"""The key that the system computes from a patient's identifying data."""
 PatientId = Annotated[
     str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must have 32 or 40 hexadecimal digits in lower case (0 to 9, a to f)")
 ]
-"""A patient's id in answers: the key. If two persons share the key, eight digits follow."""
+"""A patient's ID in replies. It is the key, followed by eight more digits if two people share that key."""
 
 ProposalNumber = Annotated[int, Field(ge=1)]
 """The number of a proposal in the list of ``patient.proposals_listed`` and ``pmp patients list``."""
 
 
 class IdentifyingFacts(Part):
-    """Identify a patient as dispensers report it (ASAP PAT). The ZIP code counts only if the sex is unknown."""
+    """A patient's identifying data, as dispensers report it (ASAP PAT).
+
+    The ZIP code is used only if the sex is unknown. ``species`` is 01 for a person and 02 for an animal.
+    """
 
     last_name: ShortLine
     first_name: ShortLine
@@ -55,20 +65,20 @@ class IdentifyingFacts(Part):
 
 
 class NamedPatient(Part):
-    """Name a patient either by an id from an earlier answer or by the identifying facts."""
+    """A patient, given either by an ID from an earlier reply or by identifying data (``facts``)."""
 
     patient_id: PatientId | None = None
     facts: IdentifyingFacts | None = None
 
     @model_validator(mode="after")
-    def _is_named_once(self) -> NamedPatient:
+    def _require_id_or_facts(self) -> NamedPatient:
         if (self.patient_id is None) == (self.facts is None):
             raise ValueError("needs either patient_id or facts, not both")
         return self
 
 
 class FromAdministrator(Message):
-    """The base class of decisions about the ids of patients."""
+    """The base class of decisions about the IDs of patients."""
 
     about = "patient_id"
     rights = allow(administrator="administrator")
@@ -79,9 +89,9 @@ class FromAdministrator(Message):
 
 
 class PatientMerged(FromAdministrator):
-    """An administrator decided that several patient ids belong to one person.
+    """An administrator decides that several patient IDs belong to the same person.
 
-    From now on, all ids in ``same_as`` stand for ``patient_id``.
+    From now on, all IDs in ``same_as`` refer to ``patient_id``.
     """
 
     refusals = codes("not_told_apart", "told_apart")
@@ -92,9 +102,9 @@ class PatientMerged(FromAdministrator):
 
 
 class PatientSplit(FromAdministrator):
-    """An administrator undid a merge of two patient ids.
+    """An administrator undoes the merge of two patient IDs.
 
-    ``split_off`` is a separate patient again, with all ids that it had before.
+    ``split_off`` becomes a separate patient again, with all the IDs that it had before.
     """
 
     refusals = codes("not_merged")
@@ -105,9 +115,9 @@ class PatientSplit(FromAdministrator):
 
 
 class PatientToldApart(FromAdministrator):
-    """An administrator found that two persons share one patient key.
+    """An administrator separates the records of two people who share a patient key.
 
-    From now on the ZIP code tells them apart, and within one the middle name and the identity number.
+    From now on, they are distinguished by ZIP code, and within a ZIP code by middle name and identification number.
     """
 
     refusals = codes("merged", "told_apart")
@@ -117,7 +127,7 @@ class PatientToldApart(FromAdministrator):
 
 
 class PatientRejoined(FromAdministrator):
-    """An administrator decided that a patient key belongs to one person after all."""
+    """An administrator decides that separated records belong to one person after all."""
 
     refusals = codes("merged", "not_told_apart")
     returns = OnePatient
@@ -126,9 +136,9 @@ class PatientRejoined(FromAdministrator):
 
 
 class PatientMergeDeclined(FromAdministrator):
-    """An administrator declined a proposal to merge two patients, or to tell two persons apart (rule 118).
+    """An administrator dismisses a possible patient match or mix-up (rule 118).
 
-    It returns only if there is new evidence.
+    It is raised again only if there is new evidence.
     """
 
     about = "proposal"
@@ -138,7 +148,7 @@ class PatientMergeDeclined(FromAdministrator):
 
 
 class PatientMixReopened(FromAdministrator):
-    """An administrator reopened a closed report of two people in one history (rule 118)."""
+    """An administrator reopens a closed report of a possible patient mix-up (rule 118)."""
 
     about = "proposal"
     refusals = codes("proposal_unknown", not_closed=("This is not a closed report of two people.", "Check its state."))
@@ -148,9 +158,10 @@ class PatientMixReopened(FromAdministrator):
 
 
 class PatientMergeUndone(FromAdministrator):
-    """An administrator undid a merge (rule 119).
+    """An administrator undoes a merge (rule 119).
 
-    Every id belongs again to the patient to whom it belonged before. ``proposal`` is in the answer to ``patient.merged``.
+    Every ID returns to the patient to whom it belonged before. ``proposal`` is the number in the reply to
+    ``patient.merged``.
     """
 
     about = "proposal"
@@ -161,9 +172,9 @@ class PatientMergeUndone(FromAdministrator):
 
 
 class PatientMixReported(Message):
-    """A user saw two people in the report of one patient.
+    """A user reports a possible patient mix-up: one patient report seems to show two people.
 
-    The administrators see it in their daily e-mail. ``text`` is stored, and appears in no e-mail.
+    Administrators see this in their daily email. ``text`` is stored, but appears in no email.
     """
 
     about = "request_id"
@@ -176,10 +187,10 @@ class PatientMixReported(Message):
 
 
 class PatientProposalsListed(Message):
-    """An administrator lists proposals to merge patients or to tell persons apart (rule 117).
+    """An administrator lists possible patient matches and mix-ups (rule 117).
 
-    The answer is encrypted, and shows both persons side by side. ``before`` is the last number of the page before.
-    ``only`` selects one proposal, and ``patient`` the newest about a person, both in any state.
+    The reply is encrypted, and has the data of both people. ``before`` is the last number on the previous page. ``only``
+    selects one item by number, and ``patient`` selects the newest items about a person. Both ignore ``state``.
     """
 
     rights = allow(administrator="administrator")
@@ -196,7 +207,7 @@ class PatientProposalsListed(Message):
 class PatientAlertPosted(Message):
     """A user reports misuse or diversion by a patient (rule 28).
 
-    ``text`` is stored. It appears in no e-mail, event or answer.
+    ``author`` is the user's account ID. ``text`` is stored, but appears in no email, event or reply.
     """
 
     about = "alert_id"
@@ -213,7 +224,7 @@ class PatientAlertPosted(Message):
 class PatientAlertWithdrawn(Message):
     """The author or an administrator withdrew an alert about a patient (rule 28).
 
-    ``author`` is an account, ``administrator`` an e-mail address. Exactly one of them has a value.
+    ``author`` is an account, ``administrator`` an email address. Exactly one of them has a value.
     """
 
     about = "alert_id"
@@ -227,7 +238,7 @@ class PatientAlertWithdrawn(Message):
     administrator: Email | None = None
 
     @model_validator(mode="after")
-    def _is_withdrawn_by_one(self) -> PatientAlertWithdrawn:
+    def _require_one_actor(self) -> PatientAlertWithdrawn:
         if (self.author is None) == (self.administrator is None):
             raise ValueError("needs either author or administrator, not both")
         return self

@@ -1,4 +1,8 @@
-"""Explain every code that a sender can get: those of ``problems.toml``, of the models, and of the checks of ASAP."""
+"""Explain every error code that a sender can receive, for the API guide.
+
+The codes come from three sources: ``problems.toml``, the ``refusals`` that message models declare, and the validation
+checks for pharmacies' files (such as R17).
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from messages.errors import Misconfigured
 from messages.message import declared, kinds
 
 OF_ANY_KIND = frozenset({"request", "message", "field", "processing"})
-"""The topics of the codes that come from the entrance or the worker, not from a handler. No model names them."""
+"""The topics of the codes that any message can get, because the HTTP API or the worker produces them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,40 +40,42 @@ def problems() -> Mapping[str, Problem]:
     Raises:
         Misconfigured: a code has two explanations.
     """
-    topics: dict[str, list[str]] = {}
-    found: dict[str, Problem] = {}
-    for one in (*_of_catalog(), *_of_models(), *_of_checks()):
-        if found.setdefault(one.code, one) != one:
-            raise Misconfigured(f"The code {one.code} is explained twice. Keep the one in messages/problems.toml.")
-        topics.setdefault(one.topic, []).append(one.code)
-    return MappingProxyType({code: found[code] for codes in topics.values() for code in codes})
+    codes_by_topic: dict[str, list[str]] = {}
+    by_code: dict[str, Problem] = {}
+    for problem in (*_load_catalog_problems(), *_collect_model_problems(), *_collect_check_problems()):
+        if by_code.setdefault(problem.code, problem) != problem:
+            raise Misconfigured(f"The code {problem.code} is explained twice. Keep the one in messages/problems.toml.")
+        codes_by_topic.setdefault(problem.topic, []).append(problem.code)
+    return MappingProxyType({code: by_code[code] for codes in codes_by_topic.values() for code in codes})
 
 
 def refusals_of(kind: str) -> Sequence[Problem]:
-    """Return the codes that the handler of a kind can answer with, in alphabetical order."""
+    """Return the codes with which the handler of a message type can reply, in alphabetical order."""
     return [problems()[code] for code in sorted(declared(kinds()[kind], "refusals"))]
 
 
-def _of_catalog() -> Iterator[Problem]:
+def _load_catalog_problems() -> Iterator[Problem]:
     topics = tomllib.loads(resources.files(__package__).joinpath("problems.toml").read_text("utf-8"))
     return (Problem(code, topic, *texts) for topic, codes in topics.items() for code, texts in codes.items())
 
 
-def _of_models() -> Iterator[Problem]:
+def _collect_model_problems() -> Iterator[Problem]:
     for model in kinds().values():
-        yield from (Problem(code, model.family, *texts) for code, texts in declared(model, "refusals").items() if texts)
+        for code, texts in declared(model, "refusals").items():
+            if texts:  # Without a cause and a remedy, the model only refers to a code that is explained elsewhere.
+                yield Problem(code, model.family, *texts)
 
 
-def _of_checks() -> Iterator[Problem]:
-    """Explain each check with the texts of all its cases."""
-    for code, ids in groupby(sorted(CHECKS), lambda check: check.partition(".")[0]):
-        cases = [CHECKS[check] for check in ids]
-        causes, remedies = [one.problem for one in cases], [one.what_to_do for one in cases]
-        yield Problem(code, "check", _in_general(causes), _in_general(remedies))
+def _collect_check_problems() -> Iterator[Problem]:
+    """Explain each check by joining the texts of its variants, such as ``R17`` and ``R17.prescriber``."""
+    for code, variant_ids in groupby(sorted(CHECKS), lambda check: check.partition(".")[0]):
+        variants = [CHECKS[check] for check in variant_ids]
+        causes, remedies = [variant.problem for variant in variants], [variant.what_to_do for variant in variants]
+        yield Problem(code, "check", _generalize_texts(causes), _generalize_texts(remedies))
 
 
-def _in_general(texts: Sequence[str]) -> str:
-    """Join the texts of the cases of a check, without the values that a real answer puts into them."""
-    general = (re.sub(r" \(\{\w+\}\)|: \{found\}", "", text).replace("{field_name}", "the field") for text in texts)
-    whole = (re.sub(r"\{\w+\}", "[see the answer]", text) for text in general)
-    return " Or: ".join(dict.fromkeys(text[0].upper() + text[1:] for text in whole))
+def _generalize_texts(texts: Sequence[str]) -> str:
+    """Join message templates, without the placeholders that a real reply fills in."""
+    shortened = (re.sub(r" \(\{\w+\}\)|: \{found\}", "", text).replace("{field_name}", "the field") for text in texts)
+    without_placeholders = (re.sub(r"\{\w+\}", "[see the answer]", text) for text in shortened)
+    return " Or: ".join(dict.fromkeys(text[0].upper() + text[1:] for text in without_placeholders))

@@ -1,7 +1,9 @@
-"""Convert a JSON record to ASAP 5.0 segments. So the checks of ASAP files also check JSON records (rule 45).
+"""Convert a JSON dispensation record to ASAP 5.0 segments, so that the same checks validate files and JSON (rule 45).
 
-The findings of these checks then get the JSON field names. The model itself says which JSON field is which ASAP field
-(``messages.dispensation_details.Asap``).
+ASAP is the pharmacies' file format. A record's segments are PAT (patient), DSP (dispensation), PRE (prescriber), CDI (one
+for each ingredient) and AIR (additional information), and PAT07 is the seventh field of PAT. The JSON models name each
+field's ASAP counterpart in an ``Asap`` annotation. A ``Part`` is a nested model. Validation errors are translated back to
+JSON names.
 """
 
 from __future__ import annotations
@@ -38,8 +40,8 @@ class _AsapField(NamedTuple):
     write: Callable[[Any], str]
 
 
-_Tree = Mapping[str, "_AsapField | _Tree"]
-"""The ASAP field of each JSON field. A part of the record has a tree of its own."""
+_FieldMap = Mapping[str, "_AsapField | _FieldMap"]
+"""The ASAP field of each JSON field. A nested model has a nested map."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,102 +59,109 @@ def to_segments(record: Record) -> RecordSegments:
 
     Many records have the same dispenser and prescriber, so the caller converts these once (``to_segment``).
     """
-    into = {name: list(_BLANK[name]) for name in ("PAT", "DSP", "AIR")}
-    _fill(_RECORD_TREE, vars(record), into)
+    segments = {name: list(_BLANK[name]) for name in ("PAT", "DSP", "AIR")}
+    _write_fields(_RECORD_FIELD_MAP, vars(record), segments)
     return RecordSegments(
-        into["PAT"],
-        into["DSP"],
-        tuple(to_segment("CDI", vars(one), Ingredient) for one in record.ingredients or ()),
-        None if record.additional is None else into["AIR"],
+        segments["PAT"],
+        segments["DSP"],
+        tuple(to_segment("CDI", vars(ingredient), Ingredient) for ingredient in record.ingredients or ()),
+        None if record.additional is None else segments["AIR"],
     )
 
 
 def to_segment(segment: str, values: Mapping[str, object], model: type[Part]) -> Sequence[str]:
     """Return a part of a record that is a segment of its own: a dispenser, a prescriber or an ingredient."""
-    into = {segment: list(_BLANK[segment])}
-    _fill(_tree(model), values, into)
-    return into[segment]
+    segments = {segment: list(_BLANK[segment])}
+    _write_fields(_build_field_map(model), values, segments)
+    return segments[segment]
 
 
 _Part = TypeVar("_Part", bound=Part)
 
 
 def folded(part: _Part) -> _Part:
-    """Return a record, or a part of it, with each text stripped and folded as in a file."""
-    return _folded(part, _tree(type(part)))
+    """Return a copy of a record or nested model with every string normalized, as it would be in a file."""
+    return _normalize_model(part, _build_field_map(type(part)))
 
 
-def _folded(part: _Part, tree: _Tree) -> _Part:
-    plain: dict[str, Any] = {}
+def _normalize_model(part: _Part, field_map: _FieldMap) -> _Part:
+    updates: dict[str, Any] = {}
     for name, value in vars(part).items():
-        place = tree[name]
-        if not isinstance(place, _AsapField):
+        target = field_map[name]
+        if not isinstance(target, _AsapField):
             if isinstance(value, tuple):
-                plain[name] = tuple(_folded(one, place) for one in value)
+                updates[name] = tuple(_normalize_model(item, target) for item in value)
             elif value is not None:
-                plain[name] = _folded(value, place)
-        elif place.write is str and isinstance(value, str):
-            plain[name] = plain_value(f"{place.segment}{place.position:02}", value)
+                updates[name] = _normalize_model(value, target)
+        elif target.write is str and isinstance(value, str):
+            updates[name] = plain_value(f"{target.segment}{target.position:02}", value)
     if isinstance(part, Prescriber) and part.dea:
-        plain["dea"], plain["dea_suffix"] = with_suffix_apart(plain["dea"], plain.get("dea_suffix", ""))
-    return part.model_copy(update=plain)
+        updates["dea"], updates["dea_suffix"] = with_suffix_apart(updates["dea"], updates.get("dea_suffix", ""))
+    return part.model_copy(update=updates)
 
 
 def with_json_names(fault: Fault) -> Fault:
-    """Return a fault of a record in JSON: with the names of JSON instead of ASAP's, and no segment."""
-    place = "N" if fault.ingredient is None else fault.ingredient
+    """Return the validation error with JSON field names in place of ASAP's, and without a segment."""
+    ingredient_index = "N" if fault.ingredient is None else fault.ingredient
 
-    def name(found: re.Match[str]) -> str:
-        return "transaction" if found[0] == "TH02" else JSON_NAMES.get(found[0], found[0]).format(place)
+    def json_name(match: re.Match[str]) -> str:
+        return "transaction" if match[0] == "TH02" else JSON_NAMES.get(match[0], match[0]).format(ingredient_index)
 
     return replace(
         fault,
         segment=None,
-        field=fault.field and _ASAP_NAME.sub(name, fault.field),
-        for_vendor=_ASAP_NAME.sub(name, fault.for_vendor).replace("Segment ", "Record ", 1),
+        field=fault.field and _ASAP_NAME.sub(json_name, fault.field),
+        for_vendor=_ASAP_NAME.sub(json_name, fault.for_vendor).replace("Segment ", "Record ", 1),
     )
 
 
-def _fill(tree: _Tree, values: Mapping[str, object], into: Mapping[str, list[str]]) -> None:
+def _write_fields(field_map: _FieldMap, values: Mapping[str, object], segments: Mapping[str, list[str]]) -> None:
     for name, value in values.items():
-        if value is None or (place := tree.get(name)) is None:
+        if value is None or (target := field_map.get(name)) is None:
             continue
-        if isinstance(place, _AsapField):
-            into[place.segment][place.position] = place.write(value)
+        if isinstance(target, _AsapField):
+            segments[target.segment][target.position] = target.write(value)
         else:
-            _fill(place, vars(value), into)
+            _write_fields(target, vars(value), segments)
 
 
 @cache
-def _tree(model: type[Part], names: str = "") -> _Tree:
-    """Return the ASAP field of each field of a part. ``names`` lists them if the part is used in several places."""
-    given = iter(names.split())
-    tree: dict[str, _AsapField | _Tree] = {}
+def _build_field_map(model: type[Part], names: str = "") -> _FieldMap:
+    """Map a model's fields to ASAP fields. For a model that is used in several places, ``names`` lists them in order."""
+    inherited_names = iter(names.split())
+    field_map: dict[str, _AsapField | _FieldMap] = {}
     for name, field in model.model_fields.items():
-        own = next((each.names for each in field.metadata if isinstance(each, Asap)), "")
-        part = _part_in(field.annotation)
-        tree[name] = _asap_field(own or next(given)) if part is None else _tree(part, own)
-    return MappingProxyType(tree)
+        annotated_names = next((annotation.names for annotation in field.metadata if isinstance(annotation, Asap)), "")
+        nested_model = _find_nested_model(field.annotation)
+        if nested_model is None:
+            field_map[name] = _look_up_asap_field(annotated_names or next(inherited_names))
+        else:
+            field_map[name] = _build_field_map(nested_model, annotated_names)
+    return MappingProxyType(field_map)
 
 
-def _asap_field(name: str) -> _AsapField:
+def _look_up_asap_field(name: str) -> _AsapField:
     segment, position = name[:-2], int(name[-2:])
     field = table(VERSION)[segment][position - 1]
-    return _AsapField(segment, position, _STATUSES.__getitem__ if name == "DSP01" else _WRITERS.get(field.type, str))
+    write = _STATUSES.__getitem__ if name == "DSP01" else _WRITERS.get(field.type, str)
+    return _AsapField(segment, position, write)
 
 
-def _part_in(annotation: object) -> type[Part] | None:
+def _find_nested_model(annotation: object) -> type[Part] | None:
     if isinstance(annotation, type) and issubclass(annotation, Part):
         return annotation
-    return next((part for each in get_args(annotation) if (part := _part_in(each)) is not None), None)
+    for argument in get_args(annotation):
+        if (model := _find_nested_model(argument)) is not None:
+            return model
+    return None
 
 
-def _names(tree: _Tree, path: str = "") -> Iterator[tuple[str, str]]:
-    for name, place in tree.items():
-        if isinstance(place, _AsapField):
-            yield f"{place.segment}{place.position:02}", path + name
+def _list_json_names(field_map: _FieldMap, path: str = "") -> Iterator[tuple[str, str]]:
+    for name, target in field_map.items():
+        if isinstance(target, _AsapField):
+            yield f"{target.segment}{target.position:02}", path + name
         else:
-            yield from _names(place, f"{path}{name}.{{}}." if name == _INGREDIENTS else f"{path}{name}.")
+            yield from _list_json_names(target, f"{path}{name}.{{}}." if name == _INGREDIENTS else f"{path}{name}.")
 
 
 def _write_date(value: date) -> str:
@@ -170,8 +179,10 @@ def _write_decimal(value: Decimal) -> str:
 _WRITERS: Mapping[str, Callable[[Any], str]] = MappingProxyType(
     {"DT": _write_date, "TM": _write_time, "D": _write_decimal}
 )
-_RECORD_TREE: _Tree = MappingProxyType(
-    {name: place for name, place in _tree(Record).items() if name not in _SEGMENTS_OF_THEIR_OWN}
+_RECORD_FIELD_MAP: _FieldMap = MappingProxyType(
+    {name: target for name, target in _build_field_map(Record).items() if name not in _SEGMENTS_OF_THEIR_OWN}
 )
-JSON_NAMES: Mapping[str, str] = MappingProxyType({"CDI": _INGREDIENTS, **dict(_names(_tree(Record)))})
-"""The JSON name of each ASAP field."""
+JSON_NAMES: Mapping[str, str] = MappingProxyType(
+    {"CDI": _INGREDIENTS, **dict(_list_json_names(_build_field_map(Record)))}
+)
+"""The JSON path of each ASAP field. For ingredients, it has ``{}`` in place of the index."""

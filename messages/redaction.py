@@ -1,4 +1,7 @@
-"""Show the structure of a body without its values, so that an operator sees field names but no patient data."""
+"""Show the structure of a message body without its values, so that an operator sees field names but no patient data.
+
+A value's shape is its text with each digit replaced by 9 and each letter by A. A body is JSON or a pharmacy's ASAP file.
+"""
 
 from __future__ import annotations
 
@@ -16,44 +19,51 @@ _FIELDS_MAX = 200
 
 
 def shapes_of(body: bytes) -> list[tuple[str, str]]:
-    """Return each field with the shape of its value. For an ASAP file, return each segment with its number."""
+    """Return each field with the shape of its value. For an ASAP file, return each segment type with its count."""
     size, body = len(body), plain_json(body)
     if body.startswith(b"TH"):
-        return _segments(body)
+        return _count_segments(body)
     try:
         document = json.loads(body)
     except (ValueError, RecursionError):
         return [("body", f"{size} bytes, not JSON")]
-    found: list[tuple[str, str]] = []
-    for pair in _shapes(document, ""):
-        if len(found) == _FIELDS_MAX:
-            return [*found, ("…", "more fields, not shown")]
-        found.append(pair)
-    return found
+    shapes: list[tuple[str, str]] = []
+    for pair in _walk_fields(document, ""):
+        if len(shapes) == _FIELDS_MAX:
+            return [*shapes, ("…", "more fields, not shown")]
+        shapes.append(pair)
+    return shapes
 
 
-def _shapes(value: object, path: str) -> Iterator[tuple[str, str]]:
+def _walk_fields(value: object, path: str) -> Iterator[tuple[str, str]]:
+    """Yield the dotted path and the shape of every leaf in a JSON value."""
+    prefix = f"{path}." if path else ""
+    if isinstance(value, dict) and value:
+        for name, child in value.items():
+            yield from _walk_fields(child, prefix + safe_field_name(name))
+    elif isinstance(value, list) and value:
+        for index, child in enumerate(value):
+            yield from _walk_fields(child, f"{prefix}{index}")
+    else:
+        yield path or "body", _describe_leaf(value)
+
+
+def _describe_leaf(value: object) -> str:
     match value:
-        case dict() if value:
-            for name, inner in value.items():
-                yield from _shapes(inner, f"{path}.{safe_field_name(name)}" if path else safe_field_name(name))
-        case list() if value:
-            for place, inner in enumerate(value):
-                yield from _shapes(inner, f"{path}.{place}" if path else str(place))
         case dict() | list():
-            yield path or "body", "empty"
+            return "empty"
         case None:
-            yield path or "body", "null"
+            return "null"
         case bool():
-            yield path or "body", "true or false"
+            return "true or false"
         case str():
-            yield path or "body", shape(value)
+            return shape(value)
         case _:
-            yield path or "body", f"number {shape(str(value))}"
+            return f"number {shape(str(value))}"
 
 
-def _segments(body: bytes) -> list[tuple[str, str]]:
-    """Count the segments of an ASAP file. The character after TH separates fields, the one in TH09 ends each segment."""
+def _count_segments(body: bytes) -> list[tuple[str, str]]:
+    """Count an ASAP file's segments by type. The separator follows ``TH``, and the header's ninth field is the terminator."""
     text = body.decode("latin-1")
     separator = text[2:3]
     header = text.split(separator, 9) if separator else []
@@ -61,5 +71,5 @@ def _segments(body: bytes) -> list[tuple[str, str]]:
     if not terminator:
         return [("body", f"{len(body)} bytes, an ASAP file whose segments cannot be separated")]
     names = [segment.strip().split(separator, 1)[0] for segment in text.split(terminator)]
-    counted = Counter(name if _SEGMENT.fullmatch(name) else "(unnamed)" for name in names if name)
-    return [(name, f"{number} segment{'s' if number > 1 else ''}") for name, number in counted.items()]
+    counts = Counter(name if _SEGMENT.fullmatch(name) else "(unnamed)" for name in names if name)
+    return [(name, f"{number} segment{'s' if number > 1 else ''}") for name, number in counts.items()]

@@ -1,4 +1,11 @@
-"""Messages of a person who applies for access (rules 1–4, 6, 7 and 13)."""
+"""Messages from an applicant, who registers to get an account (rules 1–4, 6, 7 and 13).
+
+A ``Sealed`` field is encrypted with the workers' public key. ``OrBlank`` makes a field optional and treats "" as missing.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
+``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +53,7 @@ __all__ = [
 ]
 
 DocumentName = Literal["identity_form", "photo_id", "other"]
-"""The notarised identity form, a copy of a photo ID, or another document that was asked for (rule 4)."""
+"""The notarized identity form, a copy of a photo ID, or another document that was asked for (rule 4)."""
 
 Sha256 = Annotated[str, Format(r"^[0-9a-f]{64}$", "must have 64 hexadecimal digits in lower case (0 to 9, a to f)")]
 MediaType = Annotated[
@@ -58,7 +65,11 @@ Supervisors = Annotated[tuple[Email, ...], Items(20)]
 
 
 class Applicant(Part):
-    """Describe the applicant as on the form. The role decides which fields are required (rule 3)."""
+    """The applicant's registration form. The role determines which fields are required (rule 3).
+
+    ``csp_number`` is the state's controlled substance registration, and ``ncpdp`` identifies a pharmacy. A prescriber who
+    uses an institution's DEA number gives it in ``institution_dea_number``, with a personal suffix.
+    """
 
     first_name: ShortLine
     last_name: ShortLine
@@ -80,7 +91,7 @@ class Applicant(Part):
     institution_dea_suffix: OrBlank[ShortLine] = None
 
 
-def _has_names(form: Applicant) -> Applicant:
+def _validate_names(form: Applicant) -> Applicant:
     for field in ("first_name", "middle_name", "last_name"):
         try:
             person_name(getattr(form, field) or "")
@@ -89,12 +100,12 @@ def _has_names(form: Applicant) -> Applicant:
     return form
 
 
-Form = Annotated[Applicant, AfterValidator(_has_names)]
+Form = Annotated[Applicant, AfterValidator(_validate_names)]
 """A form as it arrives. Forms stored before names were checked can still be read."""
 
 
 class Consent(Part):
-    """Name the terms of use that the applicant agreed to. They apply from the date of registration (rules 1 and 26)."""
+    """The terms of use that the applicant agreed to. They apply from the date of registration (rules 1 and 26)."""
 
     terms_version: ShortLine
     agreed_at: Moment
@@ -112,7 +123,7 @@ class FromApplicant(Message):
 
 
 class RegistrationFormChecked(Message):
-    """A portal asks whether a form would be accepted, before it asks for password and consent. It registers nobody (rule 3)."""
+    """A portal validates a form before it asks for a password and consent. This registers nobody (rule 3)."""
 
     about = ""
     acted_by = person(email="applicants")
@@ -131,13 +142,13 @@ class RegistrationFormChecked(Message):
     applicant: Form
     supervisors: Supervisors = ()
     hides_accounts: bool | None = None
-    """True: address, numbers and supervisors are not compared with accounts. For pages that anybody can open (rule 127)."""
+    """Skip the comparison with existing accounts. Use this on public pages (rule 127)."""
 
 
 class RegistrationSubmitted(Message):
     """Someone applies for access (rule 1).
 
-    ``registration_id`` is the portal's own id for this registration. Later messages refer to it.
+    ``registration_id`` is the portal's own ID for this registration. Later messages refer to it.
     """
 
     about = "registration_id"
@@ -158,30 +169,31 @@ class RegistrationSubmitted(Message):
     consent: Consent
     supervisors: Supervisors = ()
     hides_accounts: bool | None = None
-    """True: the answer is the same whoever has an account. For pages that anybody can open (rule 127)."""
+    """Give the same reply whichever accounts exist. Use this on public pages (rule 127)."""
 
 
 class RegistrationEmailVerified(FromApplicant):
-    """An applicant opened the link that verifies the e-mail address (rules 13 and 38)."""
+    """An applicant opened the link that verifies the email address (rules 13 and 38)."""
 
     refusals = codes("already_verified", "link_expired", "link_unknown", "token_not_readable")
     events = publishes("registration.email_verified")
 
     token: Sealed
     must_exist: bool | None = None
-    """True: an unknown registration is refused at once instead of awaited. For pages where anybody can type an id."""
+    """Reject an unknown registration immediately, instead of waiting for it. Use this where anyone can enter an ID."""
 
 
 class RegistrationVerificationRequested(FromApplicant):
-    """An applicant asks for a new link to verify the e-mail address (rule 13)."""
+    """An applicant requests a new link to verify the email address (rule 13)."""
 
     refusals = codes("already_verified", "too_soon")
 
 
 class RegistrationDocumentReceived(FromApplicant):
-    """An applicant uploaded a document. The message has only its reference (rules 4 and 62).
+    """An applicant uploaded a document. The message has only a reference to it (rules 4 and 62).
 
-    If it came by fax or e-mail, ``administrator`` is who added it.
+    ``location`` is where the portal stores it. If it arrived by fax or email, ``administrator`` is the person who added
+    it.
     """
 
     rights = allow(administrator="administrator", registration_id="applicant", never_own="registration")
@@ -221,7 +233,7 @@ class RegistrationInformationSupplied(FromApplicant):
     supervisors: Supervisors = ()
 
     @model_validator(mode="after")
-    def _says_something(self) -> RegistrationInformationSupplied:
+    def _require_content(self) -> RegistrationInformationSupplied:
         if self.answer is None and self.applicant is None and not self.supervisors:
             raise ValueError("needs answer, applicant or supervisors")
         return self

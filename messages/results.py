@@ -1,4 +1,4 @@
-"""Describe the results that answers carry. A kind names its own in ``returns`` and ``refuses_with``."""
+"""Define the results that replies carry. Each message type names its own in ``returns`` and ``refuses_with``."""
 
 from __future__ import annotations
 
@@ -15,40 +15,41 @@ class SealedResult(Result):
     """The result of a message with an `answer_key`."""
 
     sealed: str | None = None
-    """A JWE in compact form, encrypted to `answer_key`. It is missing only if `outcome` is there."""
+    """A JWE in compact form, encrypted to `answer_key`. It is absent only if `outcome` is present."""
     request_id: str | None = None
     outcome: Literal["deferred"] | None = None
-    """The request waits for an administrator."""
+    """The request is pending an administrator's decision."""
 
 
 class DisallowedQuery(Result):
-    """A query was refused, and the refusal is on record."""
+    """The query was denied, and the denial was recorded."""
 
     outcome: Literal["disallowed"]
 
 
 class AcceptedLogin(Result):
-    """Who logged in, and what the portal must ask of this user."""
+    """The user who signed in, and what the portal must prompt this user to do."""
 
     account_id: str
     role: str
     password_expires_on: date
     days_left: int
+    """The number of days until the password expires."""
     remind: bool
-    """The password expires soon."""
+    """Whether to remind the user that the password expires soon."""
     terms_to_accept: str | None
-    """The version of the terms that the user has yet to accept."""
+    """The version of the terms of use that the user must still accept, if any."""
 
 
 class RefusedLogin(Result):
-    """The details of the refusals `locked` and `expired`."""
+    """The details of the error codes `locked` and `expired`."""
 
     locked_until: datetime | None = None
     expired_on: date | None = None
 
 
 class StoredPassword(Result):
-    """A new password is in force."""
+    """The new password is in effect."""
 
     expires_on: date
 
@@ -60,22 +61,22 @@ class StateOfAccount(Result):
 
 
 class ChangedProfile(Result):
-    """A profile is stored."""
+    """The profile change was saved."""
 
     before_administrators: bool
-    """Administrators decide whether the user is still eligible."""
+    """Whether administrators must review the user's eligibility because of the change."""
 
 
 class ConfirmedAddress(Result):
-    """The account that has the new address."""
+    """The account whose new email address was confirmed."""
 
     account_id: str
     needs_approval: bool = False
-    """An administrator started the change, so the address stays until a second one has approved it."""
+    """An administrator started the change, so it takes effect only when a second administrator approves it."""
 
 
 class StartedCorrection(Result):
-    """A correction of numbers waits for a second administrator. Any other correction has no result."""
+    """A correction of identifiers is pending a second administrator's approval. Other corrections have no result."""
 
     change_id: str
 
@@ -91,43 +92,43 @@ class AppliedRoster(AppliedCredential):
     """The effect of a roster of credentials."""
 
     news: int
-    """How many holders had a newer status than the stored one."""
+    """How many holders had a status that is newer than the stored one."""
     wrong: tuple[str, ...]
-    """The fields at fault, such as `holders.3.npi`. These values are left out, and the holders' status is stored."""
+    """The invalid fields, such as `holders.3.npi`. Their values were ignored, but the holders' statuses were stored."""
 
 
 class StoredAgencyList(Result):
-    """The size of an agency's list."""
+    """The number of people on the agency's list."""
 
     persons: int
 
 
 class StoredCards(Result):
-    """The size of a roster of cards."""
+    """The number of cards in the roster."""
 
     cards: int
 
 
 class EndedCards(Result):
-    """How many cards were valid today, and are not any more."""
+    """The number of cards that were valid today and have now been ended."""
 
     ended: int
 
 
 class NewTicket(Result):
-    """The number that e-mails and pages show."""
+    """The ticket number that emails and pages show."""
 
     number: str
 
 
 class NewConductCase(Result):
-    """The reference that e-mails and pages show."""
+    """The case reference that emails and pages show."""
 
     reference: str
 
 
 class OnePatient(Result):
-    """The patient whom the message concerned."""
+    """The patient that the message affected."""
 
     patient_id: str
 
@@ -136,46 +137,49 @@ class MergedPatient(OnePatient):
     """The patient who remains after a merge."""
 
     merged: int
-    """How many ids now stand for this patient that did not before."""
+    """How many additional patient IDs now refer to this patient."""
     proposal: int | None = None
-    """The number with which the merge can be undone. It is missing if nothing was merged."""
+    """The number with which the merge can be undone. It is absent if nothing was merged."""
 
 
 class SeparatePatients(Result):
-    """The patients who are separate now."""
+    """The patients that are now separate."""
 
     patient_ids: tuple[str, ...]
 
 
 class RegisteredDispenser(Result):
-    """The number under which the register keeps a dispenser."""
+    """The identifier under which the dispenser is registered."""
 
     dispenser: str
     warning: str | None = None
 
 
 class RecordWarning(Result):
-    """A fault that did not keep a record out."""
+    """A validation warning. The record was accepted despite it."""
 
     check: str
+    """The ID of the validation check, such as `R15`."""
     field: str | None
     text: str
     for_vendor: str
+    """The technical explanation, for the vendor of the pharmacy's software."""
 
 
 class RecordVerdict(Result):
-    """What became of one record."""
+    """The outcome for one record."""
 
     verdict: Literal["stored", "duplicate", "revised", "voided", "void_not_found", "kept_out"]
     warnings: tuple[RecordWarning, ...] = ()
 
 
 class ReportedFault(Result):
-    """One fault of a file or a list of records. It never names a patient."""
+    """A validation error or warning in a file or a list of records. It never identifies a patient."""
 
     check: str
+    """The ID of the validation check, such as `R17`."""
     severity: Severity
-    """`file`: nothing is stored. `error`: this record is not stored. `warning`: it is stored."""
+    """`file`: nothing was stored. `error`: this record was rejected. `warning`: it was stored."""
     segment: str | None
     line: int
     """The number of the segment in a file, or of the record in a list. 0 means the whole submission."""
@@ -186,10 +190,11 @@ class ReportedFault(Result):
     message: str
     """What is wrong and what to do, for the pharmacy."""
     for_vendor: str
+    """The technical explanation, for the vendor of the pharmacy's software."""
 
 
 class ReportedPharmacy(Result):
-    """What became of the records of one pharmacy. `valid` includes the records with warnings."""
+    """The outcome for one pharmacy's records. `valid` includes the records with warnings."""
 
     dea: str
     ncpdp: str
@@ -206,10 +211,12 @@ class ReportedPharmacy(Result):
 
 
 class SubmissionReport(Result):
-    """The report on a file, a list of records or a zero report."""
+    """The status report for a file, a list of records or a zero report."""
 
     version: str | None
+    """The ASAP version of the file."""
     transaction: str | None
+    """The sender's control number for the submission."""
     status: Status
     code: str | None
     text: str
@@ -219,7 +226,8 @@ class SubmissionReport(Result):
     zero_reports_in_error: int
     faults: tuple[ReportedFault, ...]
     faults_total: int
-    """The number of all faults. `faults` lists only the first ones."""
+    """The total number of validation errors and warnings. `faults` lists only the first ones."""
     voided: int | None = None
-    """How many records the void of a whole transaction withdrew."""
+    """For a void of an entire transaction, the number of records that were voided."""
     voids_not_found: int | None = None
+    """The number of voids that matched no stored record."""

@@ -1,4 +1,11 @@
-"""Messages about looking at patients' records, and about cases of law enforcement (rules 24 and 51–56)."""
+"""Messages about reviews of patients' records, and about law enforcement cases (rules 24 and 51–56).
+
+A review is the check of a patient's prescription history that a prescriber must make before prescribing certain drugs.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
+the events that it publishes; ``returns`` is the type of the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +30,7 @@ class AboutCase(Message):
 class ReviewRecorded(Message):
     """A prescriber or delegate reviewed a patient's record (rules 51 and 56).
 
-    The review of a delegate counts for the supervisor ``on_behalf_of``.
+    A delegate's review counts for the supervisor in ``on_behalf_of``.
     """
 
     about = "patient"
@@ -41,9 +48,9 @@ class ReviewRecorded(Message):
 
 
 class ReviewRequested(Message):
-    """A user asks for a patient's record (rule 24).
+    """A user requests access to a patient's record (rule 24).
 
-    Law enforcement needs the number of an open case.
+    Law enforcement must give the number of an open case.
     """
 
     about = "patient"

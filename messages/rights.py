@@ -1,4 +1,8 @@
-"""Declare who may send a kind of message. ``handlers.rights.check`` enforces it before the handler runs."""
+"""Declare who may send each type of message. ``handlers.rights.check`` enforces this before the handler runs.
+
+The acting person is the user on whose behalf a message is sent. A standing is the role or state that this person must
+have.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ Standing = Literal[
     "contact", "supervisor", "delegate", "reviewer", "investigator", "card_checker", "record_reader", "history_reader",
     "request_reader", "staff", "administrator", "programme_manager",
 ]  # fmt: skip
-"""What the acting person must be at the moment when the message is handled."""
+"""The role that the acting person must have when the message is handled."""
 
 STANDINGS: Final[Mapping[Standing, str]] = MappingProxyType({
     "anyone": "anyone",
@@ -35,7 +39,7 @@ STANDINGS: Final[Mapping[Standing, str]] = MappingProxyType({
     "administrator": "an administrator",
     "programme_manager": "the program manager, or an administrator if the site names none",
 })  # fmt: skip
-"""Each standing in words, for the reference."""
+"""The description of each standing, for the reference documentation."""
 
 Subject = Literal["account", "registration", "case", "request"]
 """What a decision is about. The message names it in the field ``<subject>_id``."""
@@ -43,15 +47,15 @@ Subject = Literal["account", "registration", "case", "request"]
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """Who may send a kind: the standing for each field with an acting person."""
+    """Who may send a message type. ``standings`` has the required role for each field that identifies an acting person."""
 
     standings: Mapping[str, Standing]
     never_own: Subject | None = None
-    """The message decides on this, so it must not be the acting person's own."""
+    """The subject of the decision. Nobody may decide on their own account, registration, case or request."""
     is_query: bool = False
-    """The message asks for a patient's record, so a refusal is recorded (rules 24, 116)."""
+    """The message requests a patient's record, so a denial is recorded (rules 24, 116)."""
 
 
 def allow(*, never_own: Subject | None = None, is_query: bool = False, **standings: Standing) -> Rights:
-    """Name each field with an acting person, and that person's standing. Without a field, the sender acts itself."""
+    """Build ``Rights`` from keywords such as ``decided_by="administrator"``. Without any, the sender acts on its own behalf."""
     return Rights(MappingProxyType(standings), never_own, is_query)

@@ -1,4 +1,11 @@
-"""Messages about the sessions of portals (rules 120 and 121). The workers store them, so every process of a portal knows them."""
+"""Messages about portal sessions (rules 120 and 121). The workers store sessions, so all of a portal's processes share them.
+
+A launch is a session that an EHR (electronic health record system) opens for one patient report.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
+the events that it publishes; ``returns`` is the type of the reply's result.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +43,7 @@ Right = Literal[
     "registration", "tickets", "pharmacy", "search", "reviews", "supervise", "delegate", "cases", "cards", "support",
     "administer",
 ]  # fmt: skip
-"""What a portal can offer a user. The workers still check each message."""
+"""A permission, which tells the portal what to offer a user. The workers still authorize each message."""
 
 
 def session_hash(secret: str) -> str:
@@ -50,37 +57,38 @@ class SignedIn(Result):
     holder: Literal["account", "applicant", "link"]
     """An approved user, someone whose registration is pending, or someone who opened a one-time link."""
     id: str | None = None
-    """The account or registration. The holder of a link has none."""
+    """The account or registration ID. A user of a one-time link has none."""
     name: str | None = None
     address: str
+    """The user's email address."""
     role: str | None = None
-    """The role of the account, or the one that the applicant asked for."""
+    """The account's role, or the role that the applicant requested."""
     history: str = "none"
-    """What the role sees of patients: treating, animals, investigator, examiner, administrator, cards or none."""
+    """The role's access to patient data: treating, animals, investigator, examiner, administrator, cards or none."""
     rights: tuple[Right, ...] = ()
-    """Empty while `factor` is `needed`."""
+    """The user's permissions. Empty while `factor` is `needed`."""
     is_limited: bool = False
-    """Whether the account still needs a training."""
+    """Whether the user must still complete training."""
     is_verified: bool = True
     """False for an applicant who has not confirmed the address."""
     needs_admin_account: bool = False
-    """Whether the site names this address as an administrator. That gives no rights without an account."""
+    """Whether the site's settings list this address as an administrator. That grants nothing without an account."""
     terms_to_accept: str | None = None
     """The version of the terms that the user must accept first."""
     password_expires_on: date | None = None
     days_left: int | None = None
     """Days until the password expires."""
     remind: bool = False
-    """Whether to remind the user of that."""
+    """Whether to remind the user that the password expires soon."""
     factor: Literal["none", "needed", "enrolled"] = "none"
-    """The second factor. If it is `needed`, offer nothing but `account.factor_added`."""
+    """The state of multi-factor authentication. If it is `needed`, offer nothing but `account.factor_added`."""
     recovery_codes_left: int | None = None
     seconds_left: int
     """The session ends after this time, unless it is checked again."""
 
 
 class LoginResult(Result):
-    """An accepted login. An applicant gets only `user`."""
+    """A successful sign-in. An applicant gets only `user`."""
 
     account_id: str | None = None
     role: str | None = None
@@ -93,9 +101,9 @@ class LoginResult(Result):
 
 
 class SessionChecked(Message):
-    """A portal asks who uses a session, before each page. That counts as activity (rule 120).
+    """A portal looks up the user of a session before each page. This counts as activity (rule 120).
 
-    The session of a launch needs its ``request_id``, and no other session takes one (rule 123).
+    The session of an EHR launch requires its ``request_id``, and no other session accepts one (rule 123).
     """
 
     about = ""
@@ -109,7 +117,7 @@ class SessionChecked(Message):
 
 
 class SessionEnded(Message):
-    """A user signed out. It is accepted even if the session is over (rule 120)."""
+    """A user signs out. The message is accepted even if the session has already ended (rule 120)."""
 
     about = ""
     rights = allow()
@@ -119,9 +127,9 @@ class SessionEnded(Message):
 
 
 class SessionCodeEntered(Message):
-    """A user completes a login that was refused with `code_required`, within ten minutes (rule 122).
+    """A user completes a sign-in that was rejected with `code_required`, within ten minutes (rule 122).
 
-    ``session`` is that of the login. ``code`` comes from the authenticator app, or it is a recovery code.
+    ``session`` is the one from that sign-in. ``code`` is from the authenticator app, or is a recovery code.
     """
 
     about = ""
@@ -137,9 +145,9 @@ class SessionCodeEntered(Message):
 
 
 class SessionLinkRequested(Message):
-    """Someone who cannot sign in asks for a one-time link to their tickets and pharmacy reports (rule 121).
+    """Someone who cannot sign in requests a one-time link to their tickets and pharmacy submissions (rule 121).
 
-    The answer is the same for known and unknown addresses.
+    The reply is the same whether or not the address is known.
     """
 
     about = "address"
@@ -151,7 +159,7 @@ class SessionLinkRequested(Message):
 
 
 class SessionLinkOpened(Message):
-    """Someone opened a one-time link. Its session has only the tickets and pharmacy reports of the address (rule 121)."""
+    """Someone opens a one-time link. The session has access only to that address's tickets and submissions (rule 121)."""
 
     about = "link_id"
     rights = allow(link_id="anyone")
@@ -165,7 +173,7 @@ class SessionLinkOpened(Message):
 
 
 class UserIdentifier(Part):
-    """Name a practitioner by an account's id, an NPI, a DEA number or a state license (rule 94)."""
+    """A practitioner's account ID, NPI, DEA number or state license (rule 94)."""
 
     system: Literal[
         "urn:pmp:account",
@@ -177,19 +185,19 @@ class UserIdentifier(Part):
 
 
 class Launched(Result):
-    """An accepted launch."""
+    """A successful EHR launch."""
 
     user: SignedIn
-    """It has no rights, because the session opens only its request."""
+    """The user, who has no permissions, because the session can open only its own request."""
     on_behalf_of: str | None = None
     """The supervisor of a delegate."""
 
 
 class SessionLaunched(Message):
-    """A health record system has signed in a user who opens the report from a patient's chart (rule 123).
+    """An EHR has signed in a user, who opens a patient report from the patient's chart (rule 123).
 
-    The sender has checked that system's ID token, whose ``sub`` is ``subject``. The session opens only the new request
-    ``request_id``. A license counts only with one of the ``last_names``.
+    The sender has verified the EHR's ID token, whose ``sub`` claim is ``subject``. The session can open only the new
+    request ``request_id``. A license identifies a user only together with one of the ``last_names``.
     """
 
     about = ""

@@ -1,7 +1,12 @@
 """Messages about help desk tickets (rules 70–75).
 
-Texts that people write may contain patient data. They are stored and shown in the portal, but never sent by e-mail (rule 27).
-``actor`` is the administrator who acted. Messages of the requester have no actor.
+Free text may contain patient data. It is stored and shown in the portal, but never sent by email (rule 27). ``actor`` is
+the staff member who acts. The requester's messages have no actor. A ticket's ``category`` is its priority.
+
+Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
+``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
+``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
+the reply's result.
 """
 
 from __future__ import annotations
@@ -138,9 +143,10 @@ class TicketReopened(FromStaff):
 
 
 class TicketReplyReceived(Message):
-    """The requester of a ticket wrote again (rule 75).
+    """The requester of a ticket replies (rule 75).
 
-    ``requester_email`` is the person who writes, and must be the ticket's requester. Without it, the sender vouches for that.
+    ``requester_email`` identifies the author, who must be the ticket's requester. If it is omitted, the sender vouches
+    for that.
     """
 
     builds_on = "ticket_id"

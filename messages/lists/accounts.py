@@ -11,7 +11,7 @@ from messages.message import Day, Moment
 from messages.registration import Applicant
 
 NO_PASSWORD_ON: Final = date(1970, 1, 1)
-"""The ``password_expires_on`` of an imported account until its first password. It is too long ago for any warning."""
+"""The ``password_expires_on`` of an imported account that has no password yet. It is too old to trigger a reminder."""
 
 
 class SuspensionCause(Shown):
@@ -23,18 +23,25 @@ class SuspensionCause(Shown):
 
 
 class ListedCredential(Shown):
-    """A credential of an account. It is ``unknown`` while the licensing system has not reported it (rule 21)."""
+    """An account's credential. Its status is ``unknown`` until the licensing system reports it (rule 21).
+
+    ``csp`` is the state's controlled substance registration.
+    """
 
     credential: Literal["csp", "dea", "license"]
     number: str
     status: Literal["valid", "lapsed", "unknown"]
     lapses_on: Day | None = None
     is_further: bool = False
-    """Whether it is a DEA number beside the main one. Access does not depend on it."""
+    """Whether this is an additional DEA number. Access depends only on the primary one."""
 
 
 class AccountChange(Shown):
-    """What happened to an account. For ``profile``, ``reason`` names the fields. Only administrators see who did it."""
+    """One event in an account's history. Only administrators see who caused it (``by``).
+
+    ``what`` is the type of event, and ``ground`` the category of its reason. For ``profile``, ``reason`` names the
+    changed fields.
+    """
 
     what: str
     ground: str
@@ -44,11 +51,13 @@ class AccountChange(Shown):
 
 
 class ListedChange(Shown):
-    """A new role, a further DEA number, a new address or a correction of numbers that waits for a decision (rule 125).
+    """A pending change: a new role, an additional DEA number, a new email address, or a correction (rule 125).
 
-    ``value`` is that role, number, address or correction. ``needs`` says what is missing before the approval. Only administrators
-    get corrections, ``warnings``, who started a change and why, and ``approver``: who can approve it. For a new role,
-    they also get ``newer_data``: a sentence for each newer value of the account, which an approval keeps.
+    ``what`` is the type of change, and ``value`` its new value. ``needs`` lists what is still required for approval.
+
+    Only administrators get corrections, ``warnings``, ``started_by``, ``reason`` and ``approver`` (who can approve the
+    change). For a new role they also get ``newer_data``: one sentence for each newer value in the account, which an
+    approval keeps.
     """
 
     change_id: str
@@ -76,11 +85,14 @@ class SharedNumber(Shown):
 
 
 class ListedAccount(Shown):
-    """An account with its profile, its standing and its latest changes, the newest first.
+    """An account with its profile, its status and its latest changes, newest first.
 
-    ``in_question`` is a reported change that waits for an administrator (rule 22). ``decisions`` is what the state allows an
-    administrator to do. ``registered_as`` is the name on the approved form. ``requests`` comes with a single account, and for
-    administrators also ``delisted_by``, the agency whose list lacks the user, and ``shared_numbers``.
+    ``in_question`` is a reported change that is pending an administrator's review (rule 22). ``decisions`` lists the
+    actions that an administrator can take in this state. ``registered_as`` is the name on the approved form.
+    ``has_factor`` means that multi-factor authentication is set up.
+
+    A single account also has ``requests`` (its pending changes). For administrators, it has ``shared_numbers`` and
+    ``delisted_by``, the agency that no longer lists the user.
     """
 
     account_id: str

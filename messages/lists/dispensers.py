@@ -33,7 +33,7 @@ class ListedContactChange(Shown):
 
 
 class ListedGap(Shown):
-    """Overdue days that a dispenser skipped (rule 42). ``file`` and ``number`` name them in ``dispenser.errors_closed``."""
+    """Overdue days that a dispenser skipped (rule 42). ``file`` and ``number`` identify them in ``dispenser.errors_closed``."""
 
     missing_from: Day
     missing_to: Day
@@ -42,10 +42,11 @@ class ListedGap(Shown):
 
 
 class ListedDispenser(Shown):
-    """A registered dispenser. ``number`` names it in messages. The first of ``contacts`` is its ``contact_email``.
+    """A registered dispenser. ``number`` identifies it in messages. The first of ``contacts`` is its ``contact_email``.
 
-    It owes no report for the days up to ``covered_to``, except its ``gaps``. While it is late, it has ``missing_from`` and
-    ``days_overdue``, which counts business days. The latest ``closings`` and ``contact_changes`` are there with ``only``.
+    It owes no submission through ``covered_to``, except for its ``gaps``. While it is overdue, it has ``missing_from``
+    and ``days_overdue``, in business days. The latest ``closings`` (of errors) and ``contact_changes`` are included with
+    ``only``.
     """
 
     number: str
@@ -74,8 +75,9 @@ class ListedDispenser(Shown):
 class UncorrectedFile(Shown):
     """The open errors of one pharmacy in one file (rule 47).
 
-    ``number`` is empty if it was itself wrong. ``dispenser`` and ``name`` are there if the pharmacy is registered.
-    ``problem`` is ``records``, ``failed_file`` or ``missing_days``. Only the last has ``gaps``.
+    ``file`` is the file's ID. ``number`` is the pharmacy's identifier, or empty if that was itself invalid. ``dispenser``
+    and ``name`` are present if the pharmacy is registered. ``problem`` is ``records``, ``failed_file`` or
+    ``missing_days``, and only the last has ``gaps``.
     """
 
     file: int

@@ -1,4 +1,4 @@
-"""The row of the list ``figures``."""
+"""The row of the list ``figures``, which has the program's quarterly statistics."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from messages.message import Moment
 
 
 class ListedMeasure(Shown):
-    """What a figure counts. ``reviews_share`` is ``reviews_made`` in percent of ``reviews_needed``."""
+    """The definition of a statistic. ``reviews_share`` is ``reviews_made`` as a percentage of ``reviews_needed``."""
 
     name: str
     title: str
@@ -15,10 +15,11 @@ class ListedMeasure(Shown):
 
 
 class ListedQuarter(Shown):
-    """The figures of a quarter such as ``2026-Q3``. It has no ``computed_at`` until a sweep has reached it.
+    """The statistics of a quarter, such as ``2026-Q3``. ``computed_at`` is absent until the scheduled job has run.
 
-    ``all`` and ``medicaid`` map the names of measures to a decimal number, ``hidden`` or ``unknown``. A measure that does
-    not apply is absent. ``notes`` say what the figures lack, or why there are none. ``csv`` is the file of ``pmp measures``.
+    ``all`` and ``medicaid`` map each measure's name to a decimal number, ``hidden`` or ``unknown``. A measure that does
+    not apply is absent. ``notes`` explain what the statistics omit, or why there are none. ``csv`` is the output of ``pmp
+    measures``.
     """
 
     quarter: str
@@ -30,7 +31,7 @@ class ListedQuarter(Shown):
 
 
 class ListedFigures(Shown):
-    """The last eight quarters that have ended, the oldest first (rule 128). There are none unless ``is_on``."""
+    """The last eight completed quarters, oldest first (rule 128). The list is empty unless ``is_on`` is true."""
 
     is_on: bool
     measures: tuple[ListedMeasure, ...]

@@ -9,7 +9,7 @@ from messages.message import Day
 
 
 class ListedCase(Shown):
-    """A case of law enforcement (rule 24). A number that was opened again has one row for each time."""
+    """A law enforcement case (rule 24). A case that was reopened has one row for each time it was open."""
 
     case_number: str
     opened_on: Day
@@ -17,9 +17,10 @@ class ListedCase(Shown):
 
 
 class AgencyMember(Shown):
-    """Someone who is on an agency's list, or was until ``dropped_on`` (rule 8).
+    """A person who is on an agency's list, or was until ``dropped_on`` (rule 8).
 
-    ``registration_id`` is also the id of the account. ``applied_for`` is the agency that the person wrote on the form.
+    ``standing`` is the status of the person's account. ``registration_id`` is also the account ID. ``applied_for`` is the
+    agency that the person entered on the form.
     """
 
     name: str
@@ -33,7 +34,7 @@ class AgencyMember(Shown):
 
 
 class ListedAgency(Shown):
-    """An agency with its present list (rule 8). Only an agency that was selected with ``only`` has its ``members``."""
+    """An agency with its current list (rule 8). ``members`` is included only if the agency was selected with ``only``."""
 
     agency_id: str
     agency: str

@@ -1,4 +1,4 @@
-"""The rows of the administrators' lists of proposals and of cards. They name no patient."""
+"""The rows of the administrators' lists of possible patient matches and of marijuana cards. They identify no patient."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from messages.message import Moment
 
 
 class ListedProposal(Shown):
-    """A proposal without its persons (rule 117). ``patient.proposals_listed`` with ``only`` shows them."""
+    """A possible patient match or mix-up, without the people's data (rule 117).
+
+    To get that data, send ``patient.proposals_listed`` with this ``no`` as ``only``.
+    """
 
     no: int
     kind: Literal["merge", "tell_apart"]
@@ -21,9 +24,9 @@ class ListedProposal(Shown):
 
 
 class ListedCards(Shown):
-    """The newest list of medical marijuana cards (rule 101). ``cards`` of its ``total`` have arrived.
+    """The newest list of medical marijuana cards (rule 101). ``cards`` is how many of its ``total`` have arrived.
 
-    ``unlisted`` counts the cards that are valid today and that only earlier lists have. A list that came as
+    ``unlisted`` counts the cards that are valid today but appear only on earlier lists. A list that was sent as
     ``card.roster_received`` has no ``total``, ``administrator`` or ``source``.
     """
 

@@ -7,10 +7,11 @@ from messages.message import Day
 
 
 class OwnPharmacy(Shown):
-    """A dispenser whose contact is the reader.
+    """A dispenser for which the reader is a contact.
 
-    ``allows_sender`` says whether the sender who asks may report for it (rule 61). Only a veterinarian has ``report_days``
-    (rule 41). ``reported_to`` is missing before the first report, and ``due_on`` while no report is owed (rules 42, 43).
+    ``allows_sender`` says whether the requesting sender may report for it (rule 61). Only a veterinarian has
+    ``report_days`` (rule 41). ``reported_to`` is absent before the first submission, and ``due_on`` while none is owed
+    (rules 42, 43).
     """
 
     dispenser: str
@@ -22,7 +23,7 @@ class OwnPharmacy(Shown):
 
 
 class OwnFill(Shown):
-    """The key of a stored record (rule 48), which its correction or withdrawal needs. It says nothing of patient or drug."""
+    """The key of a stored record (rule 48), which is needed to correct or void it. It identifies no patient or drug."""
 
     dispenser: str
     prescription_number: str

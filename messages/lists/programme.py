@@ -10,9 +10,9 @@ Step = Literal["documents", "supervisor", "agency_list", "authorisation", "train
 
 
 class OfferedRole(Shown):
-    """A role for which one can register. ``fields`` are the required fields of its form, besides the name (rule 3).
+    """A role that users can register for. ``fields`` are its form's required fields, besides the name (rule 3).
 
-    ``steps`` are what it needs besides a confirmed address and an administrator's approval (rules 4, 7, 8, 10).
+    ``steps`` are its requirements besides a verified email address and an administrator's approval (rules 4, 7, 8, 10).
     """
 
     name: str
@@ -22,7 +22,7 @@ class OfferedRole(Shown):
 
 
 class PasswordRules(Shown):
-    """What a password must contain, in words for the user, and for how many days it works (rules 30, 32)."""
+    """The password policy (rules 30, 32). ``needs`` lists the requirements for display, and ``days`` is the lifetime."""
 
     length_min: int
     needs: tuple[str, ...]
@@ -42,7 +42,7 @@ class Office(Shown):
 
 
 class ListedProgramme(Shown):
-    """The program as its settings describe it. ``terms_version`` is missing while no terms are in force.
+    """The program's public settings. ``terms_version`` is absent while no terms of use are in effect.
 
     ``state`` is the postal code of the program's state, such as CT.
     """

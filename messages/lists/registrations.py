@@ -10,7 +10,7 @@ WarningCode = Literal["not_valid", "open_account", "open_registration", "closed_
 
 
 class Need(Shown):
-    """Something that a registration lacks. ``field`` and ``code`` are those of the refusal ``not_ready``."""
+    """A requirement that a registration does not meet yet. ``field`` and ``code`` are as in the error ``not_ready``."""
 
     field: str
     code: str
@@ -18,9 +18,10 @@ class Need(Shown):
 
 
 class FormWarning(Shown):
-    """What an administrator must know about a value on the form. ``other_id`` has or had the same number (rule 3).
+    """A warning for the administrator about a value on the form (rule 3).
 
-    ``open_account`` prevents the approval. ``closed_account`` needs ``numbers_confirmed``.
+    ``other_id`` is the account or registration that has or had the same identifier. ``open_account`` blocks the approval,
+    and ``closed_account`` requires ``numbers_confirmed``.
     """
 
     field: str

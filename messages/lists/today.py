@@ -1,4 +1,4 @@
-"""The rows of the list ``today``."""
+"""The rows of the list ``today``, which has the administrators' pending tasks."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from messages.history_report import Shown
 
 
 class TodayTask(Shown):
-    """What ``approval.followed_up`` needs to end a row: which task it is, and the time or day of its newest fact."""
+    """Identifies a task for ``approval.followed_up``. ``newest`` is the time or date of its latest event."""
 
     key: str
     newest: str
 
 
 class TodayRow(Shown):
-    """One thing that waits. ``reference`` is its id on the section's page, and ``name`` what people call it.
+    """One pending item. ``reference`` is its ID on the section's page, and ``name`` is its display name.
 
-    In a section without a page, ``about`` says what the id names: an ``account`` or an ``alert``.
+    In a section without a page, ``about`` says what the ID refers to: an ``account`` or an ``alert``.
     """
 
     text: str
@@ -28,9 +28,11 @@ class TodayRow(Shown):
 
 
 class TodaySection(Shown):
-    """A section of the administrators' daily e-mail, as it is now (rule 11). ``page`` is a name in ``PMP_PORTAL_PAGES``.
+    """The current content of a section of the administrators' daily email (rule 11).
 
-    A section that needs the administrators has a ``page`` on which its rows end, or a ``follow_up`` for ``approval.followed_up``.
+    ``number`` counts its items, and ``left_out`` those that are not in ``rows``. ``page`` is a name in
+    ``PMP_PORTAL_PAGES``. A section that requires action (``needs_you``) has either a ``page`` on which its rows are
+    resolved, or a ``follow_up`` value for ``approval.followed_up``.
     """
 
     title: str

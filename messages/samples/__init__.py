@@ -1,4 +1,4 @@
-"""A valid body for each kind of message. Documents, tests and the pages for developers use them."""
+"""Provide a valid sample body for each message type, for the documentation, the tests and the API guide."""
 
 from __future__ import annotations
 
