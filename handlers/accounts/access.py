@@ -1,4 +1,9 @@
-"""Administrators suspend, revoke, deactivate and reinstate accounts (rule 20)."""
+"""Let administrators suspend, revoke, deactivate and reinstate accounts (rule 20).
+
+A suspension has one or more causes: an administrator's decision, or an expired credential (a DEA registration, for
+example). The account is active again only when no cause is left. A revoked or deactivated account is "closed". The
+"ground" of a decision is a reason code, and its "reason" is the administrator's own text.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +27,8 @@ M = TypeVar("M", AccountSuspended, AccountRevoked, AccountDeactivated, AccountRe
 Closing = TypeVar("Closing", AccountSuspended, AccountRevoked, AccountDeactivated)
 
 
-async def _check(context: HandlerContext[M], decision: Decision) -> tuple[Account, State]:
-    """Return the account and its next state, if the decision is possible."""
+async def _load_for_decision(context: HandlerContext[M], decision: Decision) -> tuple[Account, State]:
+    """Lock the account and return it with its next state. Refuse a decision that its current state does not allow."""
     account = await held_account(context, context.message.account_id)
     state = NEXT[account.state][decision]
     if state is None:
@@ -38,10 +43,10 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
     until = context.message.until
     if until is not None and until <= context.today:
         raise Refuse("until_is_past", "A suspension ends after today (rule 20).", field="until")
-    account, state = await _check(context, "suspended")
+    account, state = await _load_for_decision(context, "suspended")
     await suspensions.begin(context.tx, account.account_id, "administrator", until_on=until, now=context.now)
-    facts = await _take_access(context, account, state)
-    context.notify("account.suspended", account.email, facts | {"until": until.isoformat() if until else None})
+    template_vars = await _remove_access(context, account, state)
+    context.notify("account.suspended", account.email, template_vars | {"until": until.isoformat() if until else None})
     context.publish("account.suspended", {"account_id": account.account_id, "cause": "administrator"})
     return Done({"state": state})
 
@@ -49,8 +54,8 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
 @handles(AccountRevoked)
 async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
     """Revoke the access of an account (rule 20)."""
-    account, state = await _check(context, "revoked")
-    context.notify("account.revoked", account.email, await _take_access(context, account, state))
+    account, state = await _load_for_decision(context, "revoked")
+    context.notify("account.revoked", account.email, await _remove_access(context, account, state))
     context.publish("account.revoked", {"account_id": account.account_id})
     return Done({"state": state})
 
@@ -58,28 +63,30 @@ async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
 @handles(AccountDeactivated)
 async def deactivate_account(context: HandlerContext[AccountDeactivated]) -> Done:
     """Deactivate an account. Its address can be used for a new registration (rules 2, 20)."""
-    account, state = await _check(context, "deactivated")
-    context.notify("account.deactivated", account.email, await _take_access(context, account, state))
+    account, state = await _load_for_decision(context, "deactivated")
+    context.notify("account.deactivated", account.email, await _remove_access(context, account, state))
     context.publish("account.deactivated", {"account_id": account.account_id})
     return Done({"state": state})
 
 
-async def _take_access(context: HandlerContext[Closing], account: Account, state: State) -> dict[str, JsonValue]:
-    """Store the new state and its reason. Return the facts of the e-mail to the user."""
+async def _remove_access(context: HandlerContext[Closing], account: Account, state: State) -> dict[str, JsonValue]:
+    """Store the new state and its reason. Return the template variables for the email to the user."""
     message = context.message
     await record(context, account.account_id, state, message.ground, message.administrator, message.reason)
+    # This decision also settles any open question of whether the user is still eligible (rule 22).
     await suspensions.decide_eligibility(
         context.tx, account.account_id, "closed", by=message.administrator, now=context.now
     )
     await set_state(context, account, state)
-    return {"name": account.name, "reason": "\n".join(filter(None, (GROUNDS[message.ground], message.reason)))}
+    reason_lines = filter(None, (GROUNDS[message.ground], message.reason))
+    return {"name": account.name, "reason": "\n".join(reason_lines)}
 
 
 @handles(AccountReinstated)
 async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     """Make an account active again. It stays suspended if it lacks a credential (rules 20, 21)."""
     message = context.message
-    account, state = await _check(context, "reinstated")
+    account, state = await _load_for_decision(context, "reinstated")
     is_suspended = account.state == "suspended"
     if is_suspended and "administrator" not in await suspensions.causes(context.tx, account.account_id):
         raise Refuse(
@@ -96,8 +103,15 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     if not is_suspended:
         await check_may_reopen(context.tx, account.account_id)
     await suspensions.end(context.tx, account.account_id, "administrator", now=context.now)
-    await record(context, account.account_id, "reinstated", "administrator", message.administrator, message.reason)
-    if await _lacks_credentials(context, account):
+    await record(
+        context,
+        account.account_id,
+        "reinstated",
+        ground="administrator",
+        actor=message.administrator,
+        reason=message.reason,
+    )
+    if await _sync_credential_suspensions(context, account):
         state = "suspended"
         await set_state(context, account, state)
     else:
@@ -105,12 +119,15 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     return Done({"state": state})
 
 
-async def _lacks_credentials(context: Context, account: Account) -> bool:
-    """Return whether a credential keeps the account suspended (rule 21). Nobody checked them while it was closed."""
-    needed = context.programme.roles.named(account.role).credentials
-    for held in await credentials.of_account(context.tx, account.account_id):
-        cause = CAUSES[held.kind]
-        if held.kind in needed and held.lapses_on <= context.today:
+async def _sync_credential_suspensions(context: Context, account: Account) -> bool:
+    """Begin or end a suspension for each credential, and return whether any suspension is left (rule 21).
+
+    Credentials are not checked while an account is closed, so they may have expired or been renewed in the meantime.
+    """
+    required_kinds = context.programme.roles.named(account.role).credentials
+    for credential in await credentials.of_account(context.tx, account.account_id):
+        cause = CAUSES[credential.kind]
+        if credential.kind in required_kinds and credential.lapses_on <= context.today:
             await suspensions.begin(context.tx, account.account_id, cause, until_on=None, now=context.now)
         else:
             await suspensions.end(context.tx, account.account_id, cause, now=context.now)

@@ -1,4 +1,8 @@
-"""Open and end the requests of an account that wait for an administrator (rule 125)."""
+"""Open and end change requests, which are changes to an account that need an administrator's approval (rule 125).
+
+``ChangeRequest.what`` is the type of change: ``role``, ``dea_number`` (an additional one), ``address`` (a new email
+address) or ``numbers`` (a correction of identifiers). ``value`` is the requested value, or a summary of the correction.
+"""
 
 from __future__ import annotations
 
@@ -16,23 +20,26 @@ _OPEN_NUMBERS_MAX: Final = 10
 
 
 def describe(request: ChangeRequest) -> str:
-    """Return what a request is about, as the account's history and e-mails name it."""
+    """Return what a request is about, as the account's history and emails name it."""
     if request.what == "role":
         return f"Role: {role_title(request.value)}"
     if request.what == "numbers":
         return request.value
-    return f"{'Further DEA number' if request.what == 'dea_number' else 'E-mail address'}: {request.value}"
+    if request.what == "dea_number":
+        return f"Further DEA number: {request.value}"
+    return f"E-mail address: {request.value}"
 
 
 async def open_request(context: Context, account: Account, request: ChangeRequest) -> None:
-    """Store a request. It replaces an open one about the same matter, so that nobody approves what they have not read."""
-    tx, change_id = context.tx, request.change_id
+    """Store a request. It replaces any open one about the same matter, so that nobody approves text they have not read."""
+    tx = context.tx
+    change_id = request.change_id
     if await change_requests.get(tx, change_id) or await reset_links.get_address_change(tx, change_id):
         raise Refuse("change_exists", "A change of this id exists already.", field="change_id")
-    alike = [other for other in await change_requests.open_of(tx, account.account_id) if other.what == request.what]
-    if len(alike) >= _OPEN_NUMBERS_MAX:
+    same_type = [other for other in await change_requests.open_of(tx, account.account_id) if other.what == request.what]
+    if len(same_type) >= _OPEN_NUMBERS_MAX:
         raise Refuse("too_many_requests", f"At most {_OPEN_NUMBERS_MAX} numbers can wait at once.", field="dea_number")
-    for other in alike:
+    for other in same_type:
         if request.what != "dea_number" or other.value == request.value:
             await end_request(context, account, other, "replaced")
     await change_requests.insert(tx, request)

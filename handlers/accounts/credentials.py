@@ -1,4 +1,9 @@
-"""Store what the licensing system reports. Suspend or reinstate the accounts that need these credentials (rules 5, 21)."""
+"""Store credential statuses from the licensing system, and suspend or reinstate the affected accounts (rules 5, 21).
+
+A credential is a state controlled substance practitioner (CSP) registration, a DEA registration or a state license. A
+status is stored by credential number, whether or not an account has that number. An account has one main number for
+each kind of credential, on which its access depends. A prescriber may also have additional DEA numbers.
+"""
 
 from __future__ import annotations
 
@@ -27,99 +32,121 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     message = context.message
     if message.account_id is not None and await accounts.get_for_update(context.tx, message.account_id) is None:
         raise ACCOUNT_UNKNOWN
-    number = await _number(context)
+    number = await _resolve_number(context)
     if message.account_id is not None and message.credential == "dea":
-        held = await credentials.number_of(context.tx, message.account_id, "dea")
-        if held != plain_number(number):
+        main_number = await credentials.number_of(context.tx, message.account_id, "dea")
+        if main_number != plain_number(number):
             await check_unused(context.tx, message.account_id, [number], field="number")
+
     as_of = min(message.as_of or context.now, context.now)
-    ends_on = lapses_on(message.status, message.expires_on, context.policy.local_date(as_of))
-    status = CredentialStatus(message.credential, number, message.status, ends_on, as_of)
+    lapse_date = lapses_on(message.status, message.expires_on, context.policy.local_date(as_of))
+    status = CredentialStatus(message.credential, number, message.status, lapse_date, as_of)
+    # The store ignores a status that is older than the one it already has.
     is_new = await credentials.store_all(context.tx, [status], context.seq)
-    if message.account_id is not None and message.number is not None and not await _stays_further(context, status):
-        await _hold(context, message.account_id, status)
+    if (
+        message.account_id is not None
+        and message.number is not None
+        and not await _remains_additional_number(context, status)
+    ):
+        await _set_main_number(context, message.account_id, status)
     elif not is_new:
         raise Refuse("superseded", "What was true later is known already.", field="as_of")
-    changed = await _apply_changes(context)
+    changed_count = await _apply_changed_statuses(context)
     if message.account_id is not None:
-        changed += await apply_credentials(context, await credentials.of_account(context.tx, message.account_id))
+        changed_count += await apply_credentials(context, await credentials.of_account(context.tx, message.account_id))
     context.publish("credential.changed", {"credential": message.credential, "account_id": message.account_id})
-    return Done({"accounts_changed": changed})
+    return Done({"accounts_changed": changed_count})
 
 
-async def _hold(context: AnyContext, account_id: str, status: CredentialStatus) -> None:
-    """Make this the number on which the account's access depends. An earlier DEA number stays its own, unless it has lapsed."""
-    tx, kind = context.tx, status.kind
-    earlier = await credentials.number_of(tx, account_id, kind)
-    if earlier is not None and credentials.match_key(kind, earlier) == credentials.match_key(kind, status.number):
+async def _set_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> None:
+    """Make this the account's main number. The previous DEA number becomes an additional one, unless it has lapsed."""
+    tx = context.tx
+    kind = status.kind
+    previous_number = await credentials.number_of(tx, account_id, kind)
+    if previous_number is not None and credentials.match_key(kind, previous_number) == credentials.match_key(
+        kind, status.number
+    ):
         return
-    stays = kind == "dea" and not await has_lapsed_dea(context, account_id)
+    keeps_previous_number = kind == "dea" and not await has_lapsed_dea(context, account_id)
     await credentials.set_number(tx, account_id, kind, status.number)
-    if earlier is not None and stays:
-        for number in (earlier, status.number):
-            await additional_dea_numbers.add(tx, account_id, number, counts_as=earlier)
+    if previous_number is not None and keeps_previous_number:
+        # Reviews recorded under the previous number must count for both numbers.
+        for number in (previous_number, status.number):
+            await additional_dea_numbers.add(tx, account_id, number, counts_as=previous_number)
     if kind == "dea":
         await recount_prescriber(tx, account_id)
-    await record(context, account_id, "number", CAUSES[kind], REGISTER, plain_number(status.number))
+    await record(context, account_id, "number", ground=CAUSES[kind], actor=REGISTER, reason=plain_number(status.number))
 
 
-async def _stays_further(context: HandlerContext[CredentialChanged], status: CredentialStatus) -> bool:
-    """Return whether this is a further DEA number. It becomes the main one only if it is valid and that one has lapsed."""
-    tx, account_id = context.tx, context.message.account_id
+async def _remains_additional_number(context: HandlerContext[CredentialChanged], status: CredentialStatus) -> bool:
+    """Return whether the reported number is one of the account's additional DEA numbers, and should remain one.
+
+    It is promoted to the main number only if it is valid and the current main number has lapsed.
+    """
+    tx = context.tx
+    account_id = context.message.account_id
     assert account_id is not None
-    further = await additional_dea_numbers.of_account(tx, account_id) if status.kind == "dea" else ()
-    if plain_number(status.number) not in map(plain_number, further):
+    additional_numbers = await additional_dea_numbers.of_account(tx, account_id) if status.kind == "dea" else ()
+    if plain_number(status.number) not in map(plain_number, additional_numbers):
         return False
     return not await has_lapsed_dea(context, account_id) or status.lapses_on <= context.today
 
 
-async def _number(context: HandlerContext[CredentialChanged]) -> str:
+async def _resolve_number(context: HandlerContext[CredentialChanged]) -> str:
+    """Return the credential number in the message, or else the account's main number of that kind."""
     message = context.message
     if message.number is not None:
-        if message.credential == "dea" and not dea_is_valid(split_dea(message.number)[0]):
-            raise Refuse("not_a_dea_number", "The number is no DEA number: its check digit is wrong.", field="number")
+        if message.credential == "dea":
+            base_number, _suffix = split_dea(message.number)
+            if not dea_is_valid(base_number):
+                raise Refuse(
+                    "not_a_dea_number", "The number is no DEA number: its check digit is wrong.", field="number"
+                )
         return message.number
     assert message.account_id is not None  # the model asks for one of the two
-    held = await credentials.number_of(context.tx, message.account_id, message.credential)
-    if held is None:
+    main_number = await credentials.number_of(context.tx, message.account_id, message.credential)
+    if main_number is None:
         raise Refuse("number_unknown", "The account holds no such credential: name its number.", field="number")
-    return held
+    return main_number
 
 
 @handles(CredentialRosterReceived)
 async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Done:
-    """Store the status of many CSP registrations, and apply it to the accounts that need them (rules 5, 21).
+    """Store the statuses of many CSP registrations, and apply them to the accounts that need them (rules 5, 21).
 
-    The answer names the cells that cannot be read. Only these are left out, so that no revocation is lost.
+    The reply lists the cells that cannot be read. Only those cells are skipped, not their rows, so that no revocation
+    is lost.
     """
     as_of = min(context.message.as_of, context.now)
     reported_on = context.policy.local_date(as_of)
-    statuses, wrong = list[CredentialStatus](), list[JsonValue]()
-    for number, holder in enumerate(context.message.holders):
-        status, left_out = _status(holder, as_of, reported_on)
+    statuses = list[CredentialStatus]()
+    unreadable_paths = list[JsonValue]()
+    for row_index, holder in enumerate(context.message.holders):
+        status, unreadable_cells = _parse_roster_row(holder, as_of, reported_on)
         statuses.append(status)
-        wrong += [f"holders.{number}.{name}" for name in left_out]
-    news = await credentials.store_all(context.tx, statuses, context.seq)
-    changed = await _apply_changes(context)
+        unreadable_paths += [f"holders.{row_index}.{name}" for name in unreadable_cells]
+    new_count = await credentials.store_all(context.tx, statuses, context.seq)
+    changed_count = await _apply_changed_statuses(context)
     context.publish("credential.roster_received", {"holders": len(statuses), "as_of": as_of.isoformat()})
-    return Done({"news": news, "accounts_changed": changed, "wrong": wrong})
+    return Done({"news": new_count, "accounts_changed": changed_count, "wrong": unreadable_paths})
 
 
-def _status(holder: CspHolder, as_of: datetime, reported_on: date) -> tuple[CredentialStatus, list[str]]:
-    """Return what to store of a holder, and the names of the cells that cannot be read."""
-    left_out, npi = list(holder.left_out) if isinstance(holder, PartlyReadHolder) else [], ""
+def _parse_roster_row(holder: CspHolder, as_of: datetime, reported_on: date) -> tuple[CredentialStatus, list[str]]:
+    """Return the status to store for one row of the roster, and the names of its unreadable cells."""
+    unreadable_cells = list(holder.left_out) if isinstance(holder, PartlyReadHolder) else []
+    npi = ""
     try:
         npi = read_npi(holder.npi) if holder.npi else ""
     except ValueError:
-        left_out.append("npi")
-    ends_on = lapses_on(holder.status, holder.expires_on, reported_on)
+        unreadable_cells.append("npi")
+    lapse_date = lapses_on(holder.status, holder.expires_on, reported_on)
     status = CredentialStatus(
-        "csp", holder.csp_number, holder.status, ends_on, as_of, holder.name, holder.email or "", npi
+        "csp", holder.csp_number, holder.status, lapse_date, as_of, holder.name, holder.email or "", npi
     )
-    return status, left_out
+    return status, unreadable_cells
 
 
-async def _apply_changes(context: AnyContext) -> int:
+async def _apply_changed_statuses(context: AnyContext) -> int:
     """Apply the credentials that this message changed. Return how many suspensions began or ended."""
     pages = credentials.changed_by_message(context.tx, context.seq)
     return sum([await apply_credentials(context, page) async for page in pages])

@@ -1,6 +1,8 @@
-"""Check the current password that a user gives with a change of password, address or second factor (rules 37, 38).
+"""Check the current password that a user enters to change their password, email address or MFA device (rules 37, 38).
 
-It is optional, because some portals check it with a login of their own.
+The password is optional, because some portals verify it with their own login. Hashing is slow, so the check has three
+steps: read the stored hash, compare the password outside the transaction, and act on the result inside the transaction.
+A "sealed" password is encrypted to the workers' public key.
 """
 
 from __future__ import annotations
@@ -17,18 +19,18 @@ from store.accounts import accounts, logins
 from store.accounts.accounts import Account
 from store.contract import Conflict, Transaction
 
-_WRONG = Refuse("wrong", "The current password is wrong.", field="current_password")
+_WRONG_PASSWORD = Refuse("wrong", "The current password is wrong.", field="current_password")
 
 
 class AddressState(NamedTuple):
-    """The present password and lock of an address."""
+    """The current password hash and lockout of an email address."""
 
     password_hash: str | None
     locked_until: datetime | None
 
 
 async def read_current(tx: Transaction, message: FromUser) -> AddressState:
-    """Return the present password and lock of the account. This is a ``read_first`` function."""
+    """Return the account's password hash and lockout. As a ``read_first`` hook, its result becomes ``context.snapshot``."""
     account = await accounts.get(tx, message.account_id)
     if account is None:
         return AddressState(None, None)
@@ -36,7 +38,7 @@ async def read_current(tx: Transaction, message: FromUser) -> AddressState:
 
 
 def compare_current(sealed: str | None, context: PrepareContext) -> CheckedPassword | None:
-    """Compare the password with what ``read_current`` found. Return None if the message has none."""
+    """Compare the password with the hash that was read first. Return None if the message has no password."""
     return None if sealed is None else compare_unless_locked(sealed, context, field="current_password")
 
 
@@ -56,4 +58,4 @@ async def check_current(context: Context, account: Account, checked: CheckedPass
         raise Conflict("The password changed while it was checked.")
     await check_not_locked(context, account.email)
     if not checked.is_right:
-        raise await count_failure(context, account.email, account, _WRONG)
+        raise await count_failure(context, account.email, account, _WRONG_PASSWORD)

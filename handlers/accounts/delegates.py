@@ -1,4 +1,9 @@
-"""Links between delegates and supervisors: request, decide, end and confirm them (rules 7, 23)."""
+"""Request, decide, end and confirm the links between delegates and supervisors (rules 7, 23).
+
+A delegate, such as a nurse, looks up patients on behalf of a supervisor, such as a physician. A link is the permission
+to do so. It starts in the state ``asked``, and the supervisor approves or refuses it. A supervisor's roster is the list
+of their approved delegates. Messages identify both people by email address.
+"""
 
 from __future__ import annotations
 
@@ -15,23 +20,24 @@ from store.accounts import accounts, delegates
 from store.accounts.accounts import Account
 from store.accounts.delegates import OpenLink
 
-_OPEN: Final = ("active", "suspended")
+_OPEN_ACCOUNT_STATES: Final = ("active", "suspended")
 
 
 async def supervisors_of(context: AnyContext, addresses: tuple[str, ...]) -> list[Account]:
     """Return the accounts of the supervisors on a form, each once. A refusal names all wrong addresses."""
-    found: dict[str, Account] = {}
-    refused: list[Refuse] = []
-    for place, address in enumerate(addresses):
+    supervisors_by_id: dict[str, Account] = {}
+    refusals: list[Refuse] = []
+    for index, address in enumerate(addresses):
         try:
-            account = await check_supervisor(context, address, f"supervisors.{place}")
-            found.setdefault(account.account_id, account)
+            account = await check_supervisor(context, address, f"supervisors.{index}")
+            supervisors_by_id.setdefault(account.account_id, account)
         except Refuse as refusal:
-            refused.append(refusal)
-    if refused:
-        faults = tuple(FieldFault(one.field or "", one.code, one.text) for one in refused)
-        raise Refuse(refused[0].code, refused[0].text, field=refused[0].field, faults=faults)
-    return list(found.values())
+            refusals.append(refusal)
+    if refusals:
+        faults = tuple(FieldFault(refusal.field or "", refusal.code, refusal.text) for refusal in refusals)
+        first = refusals[0]
+        raise Refuse(first.code, first.text, field=first.field, faults=faults)
+    return list(supervisors_by_id.values())
 
 
 def notify_delegate(
@@ -41,13 +47,14 @@ def notify_delegate(
     decision: Literal["approved", "refused", "ended"],
     reason: str | None,
 ) -> None:
-    """E-mail a delegate what the supervisor decided about their link (rule 23).
+    """Email a delegate the supervisor's decision about their link (rule 23).
 
-    A closed account gets nothing, because its address may be another person's by now. Nor can a suspended one "start now",
-    or one that has only asked for a delegate's role.
+    A closed account gets no email, because its address may belong to someone else by now. The approval email says
+    "start now", so it is not sent to a suspended account or to a user who has only requested a delegate's role.
     """
     can_start = delegate.state == "active" and context.programme.roles.named(delegate.role).is_delegate
-    if not (can_start if decision == "approved" else delegate.state in _OPEN):
+    should_notify = can_start if decision == "approved" else delegate.state in _OPEN_ACCOUNT_STATES
+    if not should_notify:
         return
     context.notify(
         "delegate.link_decided",
@@ -61,7 +68,7 @@ def notify_delegate(
 async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
     """Ask the supervisor to approve a link. A link that the supervisor adds is approved at once (rules 7, 23)."""
     message = context.message
-    delegate, supervisor = await _pair(context, message.delegate, message.supervisor)
+    delegate, supervisor = await _load_link_accounts(context, message.delegate, message.supervisor)
     ids = delegate.account_id, supervisor.account_id
     is_new = await delegates.ask(context.tx, *ids, now=context.now)
     if message.by == "supervisor":
@@ -77,106 +84,125 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
         )
     else:
         raise Refuse("already_linked", "The link is asked for or approved already.", field="supervisor")
-    _publish(context, "delegate.linked", *ids, state="approved" if message.by == "supervisor" else "asked")
+    _publish_link_event(context, "delegate.linked", *ids, state="approved" if message.by == "supervisor" else "asked")
     return DONE
 
 
 async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
-    """Approve or refuse a link, and e-mail the delegate (rule 23)."""
+    """Approve or refuse a link, and email the delegate (rule 23)."""
     message = context.message
     supervisor = await check_supervisor(context, message.supervisor, "supervisor")
-    asked = [link for link in await named_links(context) if link.state == "asked"]
+    pending_links = [link for link in await named_links(context) if link.state == "asked"]
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
-    # An approval gives access, so it is for one person: of several with one address, the one who asked last.
-    ids = [link.delegate_id for link in (asked[-1:] if decision == "approved" else asked)]
-    decided = [
-        one
-        for one in ids
+    if decision == "approved":
+        # An approval grants access, so it applies to one person. If several share the address, that is the last to ask.
+        pending_links = pending_links[-1:]
+
+    decided_ids = []
+    for link in pending_links:
         if await delegates.decide(
-            context.tx, one, supervisor.account_id, decision, now=context.now, reason=message.reason
-        )
-    ]
-    if not decided:
-        await _pair(context, message.delegate, message.supervisor)
+            context.tx, link.delegate_id, supervisor.account_id, decision, now=context.now, reason=message.reason
+        ):
+            decided_ids.append(link.delegate_id)
+    if not decided_ids:
+        await _load_link_accounts(
+            context, message.delegate, message.supervisor
+        )  # raises a more specific refusal, if one applies
         raise Refuse("nothing_asked", "No link of these two waits for a decision.", field="delegate")
-    for delegate_id in decided:
-        if (delegate := await accounts.get(context.tx, delegate_id)) is not None:
+
+    for delegate_id in decided_ids:
+        delegate = await accounts.get(context.tx, delegate_id)
+        if delegate is not None:  # an applicant has no account yet
             notify_delegate(context, delegate, supervisor, decision, message.reason)
-        _publish(context, "delegate.decided", delegate_id, supervisor.account_id, state=decision)
+        _publish_link_event(context, "delegate.decided", delegate_id, supervisor.account_id, state=decision)
     return DONE
 
 
 async def end_link(context: HandlerContext[DelegateUnlinked]) -> Done:
-    """End a link at once. E-mail the delegate if the supervisor ended it (rule 23)."""
+    """End a link at once. Email the delegate if the supervisor ended it (rule 23)."""
     message = context.message
-    ended = [
-        link
-        for link in await named_links(context)
-        if await delegates.end(context.tx, link.delegate_id, link.supervisor_id, now=context.now, reason=message.reason)
-    ]
-    if not ended:
+    ended_links = []
+    for link in await named_links(context):
+        if await delegates.end(
+            context.tx, link.delegate_id, link.supervisor_id, now=context.now, reason=message.reason
+        ):
+            ended_links.append(link)
+    if not ended_links:
         for field in ("delegate", "supervisor"):
             if await accounts.by_address(context.tx, getattr(message, field)) is None:
                 raise Refuse("account_unknown", "No open account or link has this address.", field=field)
         raise Refuse("not_linked", "There is no link to end.", field="delegate")
-    for link in ended:
+    for link in ended_links:
         delegate = await accounts.get(context.tx, link.delegate_id)
         supervisor = await accounts.get(context.tx, link.supervisor_id)
         if message.by == "supervisor" and delegate is not None and supervisor is not None:
             notify_delegate(context, delegate, supervisor, "ended", message.reason)
-        _publish(context, "delegate.unlinked", link.delegate_id, link.supervisor_id, state="ended")
+        _publish_link_event(context, "delegate.unlinked", link.delegate_id, link.supervisor_id, state="ended")
     return DONE
 
 
 async def named_links(context: HandlerContext[DelegateDecided] | HandlerContext[DelegateUnlinked]) -> list[OpenLink]:
-    """Return the links that a message names, among those that the acting person's list shows.
+    """Return the acting person's links between the two email addresses in the message.
 
-    A closed account keeps its links, and somebody else may have its address by now. ``linked_id`` tells them apart.
+    There can be several, because a closed account keeps its links and someone else may have its address by now. The optional
+    ``linked_id`` of the message then selects one by the other person's account ID.
     """
     message = context.message
     is_by_delegate = isinstance(message, DelegateUnlinked) and message.by == "delegate"
     actor = await accounts.by_address(context.tx, message.delegate if is_by_delegate else message.supervisor)
-    return [
-        link
-        for link in (await delegates.of_account(context.tx, actor.account_id) if actor else ())
-        if normalise_address(link.delegate_email) == normalise_address(message.delegate)
-        and normalise_address(link.supervisor_email) == normalise_address(message.supervisor)
-        and message.linked_id in (None, link.supervisor_id if is_by_delegate else link.delegate_id)
-    ]
+    if actor is None:
+        return []
+    matches = []
+    for link in await delegates.of_account(context.tx, actor.account_id):
+        other_person_id = link.supervisor_id if is_by_delegate else link.delegate_id
+        if (
+            normalise_address(link.delegate_email) == normalise_address(message.delegate)
+            and normalise_address(link.supervisor_email) == normalise_address(message.supervisor)
+            and message.linked_id in (None, other_person_id)
+        ):
+            matches.append(link)
+    return matches
 
 
 @handles(DelegateConfirmed)
 async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
-    """Confirm the list of delegates for 180 days. Refuse a list that is not the present one (rule 23).
+    """Confirm a supervisor's roster for another 180 days. Refuse a list that differs from the current roster (rule 23).
 
-    The roster is the approved rows of the list ``delegates``. Applicants and closed accounts may be left out.
+    The supervisor may leave out delegates who are still applicants or whose accounts are closed.
     """
     message = context.message
     supervisor = await check_supervisor(context, message.supervisor, "supervisor")
-    roster = [one for one in await delegates.of_account(context.tx, supervisor.account_id) if one.state == "approved"]
-    present = {normalise_address(one.delegate_email) for one in roster}
-    needed = {normalise_address(one.delegate_email) for one in roster if one.delegate_state in _OPEN}
-    given = [normalise_address(one) for one in message.delegates]
-    faults = [
-        FieldFault(f"delegates.{place}", "not_on_roster", "is not on the roster")
-        for place, one in enumerate(given)
-        if one not in present
-    ]
-    if needed - set(given):
-        faults.append(FieldFault("delegates", "incomplete", "leaves out somebody who is on the roster"))
-    if faults:
+    links = await delegates.of_account(context.tx, supervisor.account_id)
+    roster = [link for link in links if link.state == "approved"]
+    allowed_addresses = {normalise_address(link.delegate_email) for link in roster}
+    required_addresses = {
+        normalise_address(link.delegate_email) for link in roster if link.delegate_state in _OPEN_ACCOUNT_STATES
+    }
+    confirmed_addresses = [normalise_address(address) for address in message.delegates]
+
+    errors = []
+    for index, address in enumerate(confirmed_addresses):
+        if address not in allowed_addresses:
+            errors.append(FieldFault(f"delegates.{index}", "not_on_roster", "is not on the roster"))
+    if required_addresses - set(confirmed_addresses):
+        errors.append(FieldFault("delegates", "incomplete", "leaves out somebody who is on the roster"))
+    if errors:
         text = "The roster has changed. Read it again, then confirm it (rule 23)."
-        raise Refuse("roster_differs", text, field=faults[0].field, faults=tuple(faults))
+        raise Refuse("roster_differs", text, field=errors[0].field, faults=tuple(errors))
+
     await delegates.confirm(context.tx, supervisor.account_id, now=context.now)
-    context.publish("delegate.confirmed", {"supervisor_id": supervisor.account_id, "delegates": len(set(given))})
+    delegate_count = len(set(confirmed_addresses))
+    context.publish("delegate.confirmed", {"supervisor_id": supervisor.account_id, "delegates": delegate_count})
     return DONE
 
 
-async def _pair(context: AnyContext, delegate_address: str, supervisor_address: str) -> tuple[Account, Account]:
+async def _load_link_accounts(
+    context: AnyContext, delegate_address: str, supervisor_address: str
+) -> tuple[Account, Account]:
     """Return the accounts of a delegate and a supervisor. Refuse an account that cannot have such a link."""
     supervisor = await check_supervisor(context, supervisor_address, "supervisor")
     return await check_delegate(context, delegate_address, "delegate"), supervisor
 
 
-def _publish(context: AnyContext, event: str, delegate_id: str, supervisor_id: str, *, state: str) -> None:
+def _publish_link_event(context: AnyContext, event: str, delegate_id: str, supervisor_id: str, *, state: str) -> None:
     context.publish(event, {"delegate_id": delegate_id, "supervisor_id": supervisor_id, "state": state})

@@ -1,4 +1,9 @@
-"""The digest's sections about accounts and credentials (rules 5, 21, 22)."""
+"""Build the sections of the administrators' daily digest email that cover accounts and credentials (rules 5, 21, 22).
+
+A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
+link to. ``needs_you=False`` marks a section as informational. Each ``Entry`` is one row: a text and the ID that it is
+about. CSP is the state's controlled substance practitioner registration.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +13,7 @@ from handlers.accounts.states import CREDENTIALS
 from handlers.digest import DigestContext, Entry, Rows, digest_section, first_rows, follow_up_section, rows_of
 from store.accounts import credentials, suspensions
 
-_entry = partial(Entry, separator=":")
+_make_entry = partial(Entry, separator=":")
 
 
 @digest_section(40, "Accounts that may no longer qualify", "Decide if each account stays open.", page="admin_account")
@@ -16,7 +21,9 @@ async def eligibility_reports(context: DigestContext) -> Rows:
     """Return reported changes that may end an account's eligibility, oldest first (rule 22)."""
     return await rows_of(
         suspensions.open_eligibility_reports(context.tx),
-        lambda one: _entry(f"{one.why.replace('_', ' ')}, reported {context.ago(one.reported_at)}", one.account_id),
+        lambda report: _make_entry(
+            f"{report.why.replace('_', ' ')}, reported {context.ago(report.reported_at)}", report.account_id
+        ),
     )
 
 
@@ -29,8 +36,14 @@ async def eligibility_reports(context: DigestContext) -> Rows:
 )
 async def expired_credentials(context: DigestContext) -> Rows:
     """Return accounts that were suspended since the last digest because of a credential, and still are (rule 21)."""
-    pages = credentials.suspended_since(context.tx, context.since_last[0])
-    return await rows_of(pages, lambda one: _entry(CREDENTIALS[one.cause.removeprefix("credential:")], one.account_id))
+    since, _until = context.since_last
+    pages = credentials.suspended_since(context.tx, since)
+    return await rows_of(
+        pages,
+        lambda suspension: _make_entry(
+            CREDENTIALS[suspension.cause.removeprefix("credential:")], suspension.account_id
+        ),
+    )
 
 
 @follow_up_section(
@@ -42,7 +55,9 @@ async def expired_credentials(context: DigestContext) -> Rows:
 async def unregistered_holders(context: DigestContext) -> list[Entry]:
     """Return the holders of valid CSP registrations who have no account, each with the name in the roster (rule 5)."""
     pages = credentials.unregistered_holders(context.tx, context.today)
-    return [_entry(holder.name or "", holder.number, task=holder.number) async for page in pages for holder in page]
+    return [
+        _make_entry(holder.name or "", holder.number, task=holder.number) async for page in pages for holder in page
+    ]
 
 
 @digest_section(
@@ -54,12 +69,26 @@ async def unregistered_holders(context: DigestContext) -> list[Entry]:
 )
 async def changes_reported(context: DigestContext) -> Rows:
     """Return who changed which parts of their profile since the last digest, without the values (rules 22, 27)."""
-    changed = await suspensions.reported_changes(context.tx, *context.since_last)
-    return first_rows([_entry(_change(fields), account_id) for account_id, fields in changed.items()])
+    since, until = context.since_last
+    fields_by_account = await suspensions.reported_changes(context.tx, since, until)
+    return first_rows(
+        [_make_entry(_describe_changed_fields(fields), account_id) for account_id, fields in fields_by_account.items()]
+    )
 
 
-def _change(fields: list[str]) -> str:
-    """Write "new job, phone; on leave". The history has the value of an employment or role after its field and a colon."""
-    new = [one for one in fields if ": " not in one]
-    states = [one.partition(": ")[2] for one in fields if ": " in one]
-    return "; ".join([*([f"new {', '.join(new)}"] if new else []), *states]).replace("_", " ")
+def _describe_changed_fields(fields: list[str]) -> str:
+    """Summarize the changed profile fields in an account's history.
+
+    The history has only the name of most fields, but it also has the new status of the employment or role. For example,
+    ``["job", "phone", "employment: is on leave"]`` becomes ``new job, phone; is on leave``.
+    """
+    field_names = []
+    statuses = []
+    for field in fields:
+        name, separator, status = field.partition(": ")
+        if separator:
+            statuses.append(status)
+        else:
+            field_names.append(name)
+    phrases = [f"new {', '.join(field_names)}"] if field_names else []
+    return "; ".join(phrases + statuses).replace("_", " ")

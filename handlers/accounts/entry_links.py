@@ -1,4 +1,9 @@
-"""One-time links for people who cannot sign in (rule 121). A link proves only a mailbox, so it opens little."""
+"""Email one-time sign-in links to people who cannot sign in with a password (rule 121).
+
+Such a link proves only that the person can read a mailbox, so its session has few permissions. Only the hash of the
+link's secret is stored. A handler's ``prepare`` function runs before the transaction, and its result is
+``context.prepared``.
+"""
 
 from __future__ import annotations
 
@@ -19,25 +24,31 @@ from store.contract import Conflict
 
 
 def make_entry_link(_: SessionLinkRequested, context: PrepareContext) -> Link:
-    """Make a link, also if the address is unknown."""
+    """Make a link even if the address is unknown, so that the timing reveals nothing."""
     return new_link(context.programme.vault, "/enter")
 
 
 @handles(SessionLinkRequested, prepare=make_entry_link)
 async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> Done:
-    """E-mail a link to a requester of tickets, a pharmacy's contact or a named administrator (rule 121).
+    """Email a link to someone who has opened a ticket, a pharmacy's contact or an administrator in the settings (rule 121).
 
-    Any other address gets the same answer after the same statements, but no e-mail.
+    Any other address gets the same reply after the same SQL statements, but no email.
     """
-    tx, address, policy, link = context.tx, context.message.address, context.policy, context.prepared
-    if await entry_links.count_requests(tx, address, context.now - timedelta(hours=1)) >= policy.resets_per_hour:
+    tx = context.tx
+    address = context.message.address
+    policy = context.policy
+    link = context.prepared
+    recent_requests = await entry_links.count_requests(tx, address, context.now - timedelta(hours=1))
+    if recent_requests >= policy.resets_per_hour:
         raise Refuse(
             "too_many_requests", "This address has asked too often within an hour (rule 121).", field="address"
         )
-    until = context.now + timedelta(minutes=policy.reset_minutes)
-    await entry_links.insert(tx, link.link_id, address, link.secret_hash, now=context.now, expires_at=until)
-    has_tickets, is_contact = await sessions.has_tickets(tx, address), await reports_for_pharmacy(context, address)
+    expires_at = context.now + timedelta(minutes=policy.reset_minutes)
+    await entry_links.insert(tx, link.link_id, address, link.secret_hash, now=context.now, expires_at=expires_at)
+    has_tickets = await sessions.has_tickets(tx, address)
+    is_contact = await reports_for_pharmacy(context, address)
     if has_tickets or is_contact or is_named(address, context.programme.administrators):
+        # ``link.fact`` is the link as a template variable, with its secret encrypted.
         context.notify("account.entry_link", address, {"link": link.fact, "minutes_valid": policy.reset_minutes})
     return DONE
 
@@ -57,5 +68,5 @@ async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     await check_unused(context, message.session)
     if not await entry_links.use(context.tx, message.link_id):
         raise Conflict("The link was used or replaced at the same time.")
-    session = await begin(context, message.session, "link", "", link.address_key)
+    session = await begin(context, message.session, holder="link", holder_id="", address=link.address_key)
     return Done((await new_user(context, session)).as_json())

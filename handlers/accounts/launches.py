@@ -1,4 +1,8 @@
-"""Give a session for one patient to a user whom a health record system has signed in (rule 123)."""
+"""Start a single-patient session for a user who was signed in by an electronic health record (EHR) system (rule 123).
+
+In a launch, the user opens the portal from a patient's chart. The EHR identifies the user by numbers such as the NPI,
+and the resulting session can open only the one patient request that is named by ``request_id``.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,9 @@ from store.history import requests
 
 @handles(SessionLaunched, check_repeat=check_still_running)
 async def launched(context: HandlerContext[SessionLaunched]) -> Done:
-    """Find the account by rule 94, and begin a session that opens one new request."""
-    tx, message = context.tx, context.message
+    """Find the user's account (rule 94), and start a session that can open one new patient request."""
+    tx = context.tx
+    message = context.message
     if (
         await launches.of_request(tx, message.request_id)
         or await launches.of_session(tx, message.session)
@@ -28,35 +33,38 @@ async def launched(context: HandlerContext[SessionLaunched]) -> Done:
     ):
         raise Refuse("launch_used", "This launch or its request was used before (rule 123).", field="request_id")
     await check_unused(context, message.session)
-    account = await _account(context)
-    supervisor = await _supervisor(context, account)
+    account = await _authorize_user(context)
+    supervisor_id = await _find_supervisor_id(context, account)
     if await terms_to_accept(context, account):
         raise Refuse("terms_not_accepted", "The user has not accepted the terms in force (rule 26).")
     launch = Launch(message.request_id, message.session, account.account_id, message.ehr, message.subject, context.now)
     if not await launches.insert(tx, launch):
         raise Conflict("The same launch was used at the same time.")
     session = await begin(context, message.session, "launch", account.account_id, account.email)
-    result = Launched(user=await new_user(context, session), on_behalf_of=supervisor)
+    result = Launched(user=await new_user(context, session), on_behalf_of=supervisor_id)
     return Done(result.as_json(), record=account.account_id)
 
 
-async def _account(context: HandlerContext[SessionLaunched]) -> Account:
-    """Return the account of a user who may ask. Anybody else is recorded, as for a request in FHIR (rule 24)."""
-    found = await account_of(context.tx, context.message)
-    account = await accounts.get_for_update(context.tx, found.account_id)  # a suspension must see the new session
-    if found.doubt:
-        refusal = Refuse("user_unclear", found.doubt, field="identifiers")
+async def _authorize_user(context: HandlerContext[SessionLaunched]) -> Account:
+    """Return the account of a user who may request patient reports. Otherwise record the refusal, as FHIR does (rule 24)."""
+    match = await account_of(context.tx, context.message)
+    account = await accounts.get_for_update(context.tx, match.account_id)  # a suspension must see the new session
+    if match.doubt:  # the identifiers do not point to exactly one person
+        refusal = Refuse("user_unclear", match.doubt, field="identifiers")
     elif account is None or account.state != "active":
         refusal = Refuse("account_not_active", "No active account has these identifiers.", field="identifiers")
     elif context.programme.roles.named(account.role).history not in ("treating", "animals"):
         refusal = Refuse("not_treating", "This role treats no patients (rule 123).", field="identifiers")
     else:
         return account
-    raise await note_refusal(context, refusal, found.account_id, None)
+    raise await note_refusal(context, refusal, match.account_id, None)
 
 
-async def _supervisor(context: AnyContext, account: Account) -> str | None:
-    """Return for whom a delegate asks. The chart does not say it, so there must be no choice."""
+async def _find_supervisor_id(context: AnyContext, account: Account) -> str | None:
+    """Return the supervisor on whose behalf a delegate acts, or None for any other role.
+
+    The EHR does not name the supervisor, so the delegate must have exactly one.
+    """
     if not context.programme.roles.named(account.role).is_delegate:
         return None
     links = await delegates.links(context.tx, account.account_id)
@@ -67,10 +75,14 @@ async def _supervisor(context: AnyContext, account: Account) -> str | None:
 
 
 async def check_launch(context: AnyContext, _first_result: object = None) -> None:
-    """Refuse a message from a launch's session, unless that is running and has this user and this request."""
+    """Refuse a message from a launch session, unless that session is still active and belongs to this user and request."""
     message = context.message
     if message.session is None:
         return
+    # A request for a list has no ``request_id``. It names the patient request in its filter ``only``.
     request_id = message.request_id if hasattr(message, "request_id") else message.only
-    if request_id is None or (await running_for(context, message.session, request_id)).holder_id != message.requester:
+    if request_id is None:
+        raise SESSION_OVER
+    session = await running_for(context, message.session, request_id)
+    if session.holder_id != message.requester:
         raise SESSION_OVER

@@ -1,7 +1,8 @@
-"""Count wrong passwords and codes, and lock an address after too many (rule 37).
+"""Count wrong passwords and MFA codes, and lock an email address after too many (rule 37).
 
-Each lock of an address lasts twice as long as the one before, until a login succeeds or a new password is set. So an attacker
-has fewer than 100 guesses before a password expires (NIST 800-63B, 5.2.2).
+Each lock of an address lasts twice as long as the previous one, until a login succeeds or a new password is set. An
+attacker therefore gets fewer than 100 guesses before a password expires (NIST 800-63B, 5.2.2). The refusals here have
+``is_kept=True``, which commits the transaction although the message is refused, so that the failure is counted.
 """
 
 from __future__ import annotations
@@ -23,13 +24,13 @@ def locked(until: datetime) -> Refuse:
 
 async def check_not_locked(context: Context, address: str) -> None:
     """Refuse the message while the address is locked. No other transaction can count a failure until this one ends."""
-    before = await logins.get_for_update(context.tx, address)
-    if before.locked_until is not None and before.locked_until > context.now:
-        raise locked(before.locked_until)
+    failures = await logins.get_for_update(context.tx, address)
+    if failures.locked_until is not None and failures.locked_until > context.now:
+        raise locked(failures.locked_until)
 
 
 async def count_failure(context: Context, address: str, account: Account | None, wrong: Refuse) -> Refuse:
-    """Count a failure. Return the refusal: ``wrong``, or that the address is locked now."""
+    """Count a failed attempt, and return the refusal to raise: ``wrong``, or a lockout if the address is now locked."""
     policy = context.policy
     counts_from = context.now - timedelta(minutes=policy.login_window_minutes)
     failures = await logins.count_failure(context.tx, address, now=context.now, counts_from=counts_from)
@@ -37,7 +38,7 @@ async def count_failure(context: Context, address: str, account: Account | None,
         return locked(failures.locked_until)
     if failures.number < policy.login_failures_max:
         return replace(wrong, is_kept=True)
-    minutes = policy.lock_minutes * 2**failures.locks
+    minutes = policy.lock_minutes * 2**failures.locks  # doubled for each earlier lock
     until = context.now + timedelta(minutes=minutes)
     await logins.lock(context.tx, address, until=until)
     if account is not None:

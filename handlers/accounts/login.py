@@ -1,7 +1,13 @@
-"""Logins, and the terms of use that a user must accept (rules 26, 34–37).
+"""Handle logins and the terms of use that a user must accept (rules 26, 34–37).
 
-The answer is accepted, or refused as wrong, locked, expired or not_active. Only someone who knows the password gets the last two,
-or is asked for a code. Unknown addresses are counted and locked like known ones, so an answer does not tell who has an account.
+A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
+password gets the last two replies or is asked for an MFA code. Unknown email addresses are counted and locked like
+known ones, so that a reply does not reveal who has an account.
+
+The "owner" of an address is an account, or the registration of an applicant who has no account yet. Hashing is slow, so
+the password is compared before the transaction, and the handler finds the result in ``context.prepared``. The
+``session`` of a message is the hash of a secret that the portal chose for the new session. A refusal with ``is_kept``
+still commits its writes.
 """
 
 from __future__ import annotations
@@ -36,20 +42,24 @@ from store.accounts.sessions import Session
 from store.contract import Conflict, Transaction
 from store.registration.registrations import Registration
 
-_WRONG = Refuse("wrong", "Address and password do not belong together.")
+_WRONG_LOGIN = Refuse("wrong", "Address and password do not belong together.")
 _CODE_REQUIRED = Refuse("code_required", "The account has a second factor (rule 122).", field="code", is_kept=True)
 
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """What a login brought: the result of comparing its password, and its code."""
+    """The credentials of a login: the result of the password comparison, and the decrypted MFA code if there is one."""
 
     password: CheckedPassword
     code: str | None = field(repr=False)
 
 
-async def _find(tx: Transaction, message: AccountLoginAttempted) -> Account | Registration | None:
-    """Return who has the address. A portal that sends no session may take any accepted login for an approved user's."""
+async def _find_owner(tx: Transaction, message: AccountLoginAttempted) -> Account | Registration | None:
+    """Return the account or registration that has the address.
+
+    Without a session, only open accounts are found, because such a portal may treat any accepted login as an approved
+    user's.
+    """
     account = await accounts.by_address(tx, message.address)
     if message.session is None:
         return account
@@ -62,32 +72,37 @@ async def _find(tx: Transaction, message: AccountLoginAttempted) -> Account | Re
 async def read_address(tx: Transaction, message: AccountLoginAttempted) -> AddressState:
     """Return the present password and lock of the address."""
     locked_until = await logins.locked_until(tx, message.address)
-    owner = await _find(tx, message)
+    owner = await _find_owner(tx, message)
     return AddressState(owner.password_hash if owner is not None else None, locked_until)
 
 
 def prepare_login(message: AccountLoginAttempted, context: PrepareContext) -> Proof:
-    """Compare the password, and open the code. This takes as long if the address is unknown (rule 36).
+    """Compare the password and decrypt the MFA code. This takes just as long for an unknown address (rule 36).
 
-    Refuse a login at a locked address at once. That the address is locked is no secret.
+    A login to a locked address is refused right away, because the lock is not a secret.
     """
     return Proof(compare_unless_locked(message.password, context, field="password"), open_code(message.code, context))
 
 
 async def check_repeated_login(context: AnyContext, first_result: Mapping[str, JsonValue]) -> None:
-    """Refuse a repeated login as a new one would be refused. No failure is counted: it was right when it was sent."""
-    message, prepared = context.message, context.prepared
-    until = await logins.locked_until(context.tx, message.address)
-    if until is not None and until > context.now:
-        raise locked(until)
+    """Refuse a duplicate of an accepted login message if a new login would be refused now.
+
+    No failure is counted, because the credentials were correct when the message was first sent.
+    """
+    message = context.message
+    prepared = context.prepared
+    locked_until = await logins.locked_until(context.tx, message.address)
+    if locked_until is not None and locked_until > context.now:
+        raise locked(locked_until)
     if isinstance(prepared, Refuse):  # the password cannot be compared any more
         raise prepared
     if isinstance(prepared, Proof) and not prepared.password.is_right:
-        raise _WRONG
-    if (account_id := first_result.get("account_id")) is not None:  # an applicant has none
+        raise _WRONG_LOGIN
+    account_id = first_result.get("account_id")
+    if account_id is not None:  # an applicant has none
         account = await accounts.by_address(context.tx, message.address)
         if account is None or account.account_id != account_id:
-            raise _WRONG
+            raise _WRONG_LOGIN
         _check_usable(context, account)
         if message.code is None and await factors.get(context.tx, account.account_id) is not None:
             raise _CODE_REQUIRED
@@ -98,33 +113,38 @@ async def check_repeated_login(context: AnyContext, first_result: Mapping[str, J
 @handles(AccountLoginAttempted, prepare=prepare_login, read_first=read_address, check_repeat=check_repeated_login)
 async def log_in(context: HandlerContext[AccountLoginAttempted, Proof]) -> Done:
     """Accept or refuse a login. The fourth wrong password locks the address for some time (rules 34, 35, 37)."""
-    message, password = context.message, context.prepared.password
-    owner = await _held(context.tx, await _find(context.tx, message))
-    if password.compared_with != (owner.password_hash if owner is not None else None):
+    message = context.message
+    password = context.prepared.password
+    owner = await _find_owner(context.tx, message)
+    owner = await _lock_owner(context.tx, owner)
+    current_hash = owner.password_hash if owner is not None else None
+    if password.compared_with != current_hash:
         raise Conflict("The password changed while it was checked.")
     if message.session is not None:
         await check_unused(context, message.session)
     await check_not_locked(context, message.address)
     if owner is None or not password.is_right:
-        told = owner if isinstance(owner, Account) and owner.state in ("active", "suspended") else None
-        raise await count_failure(context, message.address, told, _WRONG)
+        account_to_notify = owner if isinstance(owner, Account) and owner.state in ("active", "suspended") else None
+        raise await count_failure(context, message.address, account_to_notify, _WRONG_LOGIN)
     if isinstance(owner, Account):
-        return await _admit(context, owner, context.prepared.code, message.session)
+        return await _check_account_and_code(context, owner, context.prepared.code, message.session)
+
+    # The owner is an applicant, and applicants are found only when the message has a session.
     assert message.session is not None
-    await logins.forget(context.tx, message.address)
+    await logins.forget(context.tx, message.address)  # clears the failed attempts
     session = await begin(context, message.session, "applicant", owner.registration_id, owner.email)
     return Done({"user": (await new_user(context, session)).as_json()})
 
 
-async def _held(tx: Transaction, owner: Account | Registration | None) -> Account | Registration | None:
-    """Read the owner again with a lock. Then a new password or a suspension cannot miss a session that is just beginning."""
+async def _lock_owner(tx: Transaction, owner: Account | Registration | None) -> Account | Registration | None:
+    """Read the owner again with a row lock, so that a new password or a suspension cannot miss a session that is starting."""
     if isinstance(owner, Registration):
         return await applicants.get_for_update(tx, owner.registration_id)
-    return await accounts.get_for_update(tx, owner.account_id if owner else "")  # the same work for all (rule 36)
+    return await accounts.get_for_update(tx, owner.account_id if owner else "")  # also if unknown (rule 36)
 
 
 def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: PrepareContext) -> str | None:
-    """Open the code."""
+    """Decrypt the MFA code, if the message has one."""
     return open_code(message.code, context)
 
 
@@ -132,12 +152,13 @@ def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: P
 async def accept_portal_login(context: HandlerContext[AccountLoginSucceeded, str | None]) -> Done:
     """Accept a login that a portal has checked, unless the address is locked or the password expired (rules 34, 37)."""
     address = context.message.address
-    found = await accounts.by_address(context.tx, address)
-    account = found and await accounts.get_for_update(context.tx, found.account_id)
+    account = await accounts.by_address(context.tx, address)
+    if account is not None:
+        account = await accounts.get_for_update(context.tx, account.account_id)
     await check_not_locked(context, address)
     if account is None:
-        raise await count_failure(context, address, None, _WRONG)
-    return await _admit(context, account, context.prepared, None)
+        raise await count_failure(context, address, None, _WRONG_LOGIN)
+    return await _check_account_and_code(context, account, context.prepared, None)
 
 
 @handles(AccountLoginFailed)
@@ -145,10 +166,11 @@ async def count_portal_failure(context: HandlerContext[AccountLoginFailed]) -> D
     """Count a failed login that a portal has checked. The fourth one locks the address (rule 37)."""
     address = context.message.address
     await check_not_locked(context, address)
-    raise await count_failure(context, address, await accounts.by_address(context.tx, address), _WRONG)
+    raise await count_failure(context, address, await accounts.by_address(context.tx, address), _WRONG_LOGIN)
 
 
 def _check_usable(context: AnyContext, account: Account) -> None:
+    """Refuse an account that is not active, or whose password has expired."""
     if account.state != "active":
         raise Refuse("not_active", "The account is not active (rule 20).", is_kept=True)
     if context.today >= account.password_expires_on:
@@ -156,40 +178,46 @@ def _check_usable(context: AnyContext, account: Account) -> None:
         raise Refuse("expired", text, is_kept=True, result={"expired_on": account.password_expires_on.isoformat()})
 
 
-async def _admit(context: AnyContext, account: Account, code: str | None, session_hash: str | None) -> Done:
-    """Decide on a login whose password is right. The failures stay until the code is right, too."""
+async def _check_account_and_code(
+    context: AnyContext, account: Account, code: str | None, session_hash: str | None
+) -> Done:
+    """Decide on a login whose password is correct. Earlier failures still count until the MFA code is correct, too."""
     _check_usable(context, account)
     if (factor := await factors.get(context.tx, account.account_id)) is not None:
         if code is None:
             if session_hash is not None:
+                # This session can do nothing but wait for the code.
                 await begin(context, session_hash, "code", account.account_id, account.email)
             raise _CODE_REQUIRED
         await use_code(context, account, factor, code)
     if session_hash is None:
-        return await _accept(context, account, None)
+        return await _complete_login(context, account, None)
     session = await begin(context, session_hash, "account", account.account_id, account.email)
-    return await _accept(context, account, session)
+    return await _complete_login(context, account, session)
 
 
 @handles(SessionCodeEntered, prepare=prepare_code, check_repeat=check_still_running)
 async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
-    """Complete a login whose password was right (rule 122)."""
+    """Check the MFA code of a login whose password was correct, and upgrade its session to a full one (rule 122)."""
     session_hash = context.message.session
-    account = await accounts.get_for_update(context.tx, (await running(context, session_hash)).holder_id)
-    waiting = await running(context, session_hash)  # it may have ended while we waited for the account
-    factor = await factors.get(context.tx, waiting.holder_id)
-    if waiting.holder != "code" or account is None or account.state != "active" or factor is None:
+    pending_session = await running(context, session_hash)
+    account = await accounts.get_for_update(context.tx, pending_session.holder_id)
+    pending_session = await running(context, session_hash)  # it may have ended while we waited for the account
+    factor = await factors.get(context.tx, pending_session.holder_id)
+    if pending_session.holder != "code" or account is None or account.state != "active" or factor is None:
         raise SESSION_OVER
     await check_not_locked(context, account.email)
     await use_code(context, account, factor, context.prepared)
     ends_at = context.now + timedelta(hours=context.policy.session_hours)
-    session = replace(waiting, holder="account", seen_at=context.now, ends_at=ends_at)
+    session = replace(pending_session, holder="account", seen_at=context.now, ends_at=ends_at)
     if not await sessions.save(context.tx, session):
         raise Conflict("The session ended at the same time.")
-    return replace(await _accept(context, account, session), record=account.account_id)
+    outcome = await _complete_login(context, account, session)
+    return replace(outcome, record=account.account_id)  # ``record`` names the account in the audit trail
 
 
-async def _accept(context: AnyContext, account: Account, session: Session | None) -> Done:
+async def _complete_login(context: AnyContext, account: Account, session: Session | None) -> Done:
+    """Clear the failed attempts, send any reminders that are due, and return the reply to a successful login."""
     await logins.forget(context.tx, account.email)
     expires_on = account.password_expires_on
     days_left = (expires_on - context.today).days
@@ -202,38 +230,42 @@ async def _accept(context: AnyContext, account: Account, session: Session | None
         password_expires_on=expires_on,
         days_left=days_left,
         remind=must_remind,
-        terms_to_accept=await _new_terms(context, account),
+        terms_to_accept=await _announce_new_terms(context, account),
         user=session and await new_user(context, session),
     )
     return Done(result.model_dump(mode="json", exclude=None if session else {"user"}))
 
 
-async def _new_terms(context: AnyContext, account: Account) -> str | None:
-    """Return the version of the terms that the user must accept, or None. Send one e-mail for each version (rule 26)."""
-    present = await terms_to_accept(context, account)
-    if present is None:
+async def _announce_new_terms(context: AnyContext, account: Account) -> str | None:
+    """Return the version of the terms that the user must accept, or None. Send one email for each version (rule 26)."""
+    current_terms = await terms_to_accept(context, account)
+    if current_terms is None:
         return None
     if not await terms.has_accepted_any(context.tx, account.account_id):  # For an imported user, nothing was updated.
-        return present.version
+        return current_terms.version
     context.notify(
         "account.terms_updated",
         account.email,
-        {"name": account.name, "version": present.version, "effective_on": present.effective_on.isoformat()},
-        occasion=f"{account.account_id}:{present.version}",
+        {
+            "name": account.name,
+            "version": current_terms.version,
+            "effective_on": current_terms.effective_on.isoformat(),
+        },
+        occasion=f"{account.account_id}:{current_terms.version}",
     )
-    return present.version
+    return current_terms.version
 
 
 @handles(AccountTermsPublished)
 async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
-    """Store new terms of use. Users get an e-mail at the first login after they take effect (rule 26)."""
+    """Store new terms of use. Users get an email at the first login after they take effect (rule 26)."""
     message = context.message
     if not await terms.publish(
         context.tx, message.version, message.effective_on, by=message.administrator, now=context.now, text=message.text
     ):
         raise Refuse("version_exists", "Terms of this version are published already.", field="version")
     context.publish("account.terms_published", {"version": message.version})
-    return Done(brings=(f"terms:{message.version}",))
+    return Done(brings=(f"terms:{message.version}",))  # wakes the acceptances that arrived first
 
 
 @handles(AccountTermsAccepted)

@@ -1,6 +1,8 @@
-"""Add, check and remove the second factor of an account (rule 122).
+"""Add, check and remove an account's multi-factor authentication (MFA) (rule 122).
 
-The portal makes the seed and the recovery codes and sends them sealed, so no answer contains a secret.
+A "factor" is the seed of an authenticator app (TOTP) together with a set of single-use recovery codes. The portal
+generates both and sends them sealed, which means encrypted to the workers' public key. No reply therefore contains a
+secret.
 """
 
 from __future__ import annotations
@@ -25,11 +27,11 @@ from store.accounts import factors, logins, sessions
 from store.accounts.accounts import Account
 from store.accounts.factors import Factor
 
-_SEED_MARK = "seed "
-"""Stands before a stored seed, so that its box cannot be used as the secret of a message."""
+_SEED_PREFIX = "seed "
+"""Prefixed to a seed before encryption, so that the stored ciphertext cannot be replayed as the secret of a message."""
 _FAILURES_MAX = 100
-"""A new password ends a lock, so the owner of the mailbox could guess forever. NIST 800-63B, 3.2.2 allows 100 failures."""
-_WRONG = Refuse("code_wrong", "The code is wrong, too old, or was used before (rule 122).", field="code")
+"""A password reset ends a lockout, so whoever reads the mailbox could guess forever. NIST 800-63B, 3.2.2 allows 100 failures."""
+_WRONG_CODE = Refuse("code_wrong", "The code is wrong, too old, or was used before (rule 122).", field="code")
 
 
 def open_code(sealed: str | None, context: PrepareContext) -> str | None:
@@ -38,30 +40,34 @@ def open_code(sealed: str | None, context: PrepareContext) -> str | None:
 
 
 async def use_code(context: AnyContext, account: Account, factor: Factor, code: str) -> None:
-    """Use up a code of the app or a recovery code. Refuse a wrong one, and count it like a failed login (rules 37, 122)."""
+    """Consume an authenticator code or a recovery code. A wrong code is refused and counts as a failed login (rules 37, 122)."""
     if one_time_codes.is_recovery_code(code):
-        used = recovery_hash(account.account_id, code)
-        if used in factor.recovery_hashes:
-            left = tuple(one for one in factor.recovery_hashes if one != used)
-            await factors.set_use(context.tx, replace(factor, recovery_hashes=left, failures=0))
-            context.notify("account.recovery_code_used", account.email, {"name": account.name, "codes_left": len(left)})
+        code_hash = recovery_hash(account.account_id, code)
+        if code_hash in factor.recovery_hashes:
+            remaining_hashes = tuple(stored_hash for stored_hash in factor.recovery_hashes if stored_hash != code_hash)
+            await factors.set_use(context.tx, replace(factor, recovery_hashes=remaining_hashes, failures=0))
+            context.notify(
+                "account.recovery_code_used", account.email, {"name": account.name, "codes_left": len(remaining_hashes)}
+            )
             return
     else:
-        step = one_time_codes.step_of(_usable_seed(factor, context.programme.vault), code, context.received_at)
-        if step is not None and step > factor.last_step:
-            await factors.set_use(context.tx, replace(factor, last_step=step, failures=0))
+        seed = _decrypt_seed(factor, context.programme.vault)
+        time_step = one_time_codes.step_of(seed, code, context.received_at)
+        # A code from the last accepted 30-second step, or an earlier one, is a replay.
+        if time_step is not None and time_step > factor.last_step:
+            await factors.set_use(context.tx, replace(factor, last_step=time_step, failures=0))
             return
         await factors.set_use(context.tx, replace(factor, failures=factor.failures + 1))
-    raise await count_failure(context, account.email, account, _WRONG)
+    raise await count_failure(context, account.email, account, _WRONG_CODE)
 
 
-def _usable_seed(factor: Factor, vault: Vault) -> str:
+def _decrypt_seed(factor: Factor, vault: Vault) -> str:
     if factor.failures >= _FAILURES_MAX:
         raise Refuse("code_unusable", "Too many codes of the app were wrong. Use a recovery code.", field="code")
     try:
-        return vault.decrypt(factor.seed).removeprefix(_SEED_MARK)
-    except SealBroken as broken:
-        raise Refuse("code_unusable", f"The seed of the app {broken}. Use a recovery code.", field="code") from None
+        return vault.decrypt(factor.seed).removeprefix(_SEED_PREFIX)
+    except SealBroken as error:
+        raise Refuse("code_unusable", f"The seed of the app {error}. Use a recovery code.", field="code") from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,21 +79,22 @@ class NewFactor:
 
 
 def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewFactor:
-    """Check that the app has the seed. Encrypt the seed, and hash the recovery codes."""
+    """Check that the user's app produces the right code for the seed. Then encrypt the seed and hash the recovery codes."""
     seed = without_separators(open_sealed(message.seed, "seed", context).secret)
     if not one_time_codes.is_seed(seed):
         raise Refuse("factor_too_weak", "The seed must have 32 or 64 characters of base32.", field="seed")
-    codes = set(map(without_separators, open_sealed(message.recovery_codes, "recovery_codes", context).secret.split()))
+    recovery_text = open_sealed(message.recovery_codes, "recovery_codes", context).secret
+    codes = {without_separators(code) for code in recovery_text.split()}
     if len(codes) != RECOVERY_CODES or not all(map(one_time_codes.is_recovery_code, codes)):
         text = f"Give {RECOVERY_CODES} different recovery codes of 16 to 64 letters and digits, separated by spaces."
         raise Refuse("factor_too_weak", text, field="recovery_codes")
-    step = one_time_codes.step_of(seed, open_code(message.code, context) or "", context.received_at)
-    if step is None:
-        raise _WRONG
+    time_step = one_time_codes.step_of(seed, open_code(message.code, context) or "", context.received_at)
+    if time_step is None:
+        raise _WRONG_CODE
     factor = Factor(
         message.account_id,
-        seed=context.programme.vault.sealing_key.encrypt(_SEED_MARK + seed),
-        last_step=step,
+        seed=context.programme.vault.sealing_key.encrypt(_SEED_PREFIX + seed),
+        last_step=time_step,
         failures=0,
         recovery_hashes=tuple(sorted(recovery_hash(message.account_id, code) for code in codes)),
         added_at=context.now,
@@ -98,15 +105,16 @@ def prepare_factor(message: AccountFactorAdded, context: PrepareContext) -> NewF
 @handles(AccountFactorAdded, prepare=prepare_factor, read_first=read_current)
 async def add_factor(context: HandlerContext[AccountFactorAdded, NewFactor]) -> Done:
     """Store the factor. End the other sessions, because they began without it (rule 122)."""
-    message, new = context.message, context.prepared
+    message = context.message
+    prepared = context.prepared
     account = await held_account(context, message.account_id)
-    if new.password is None and await factors.get(context.tx, account.account_id) is not None:
+    if prepared.password is None and await factors.get(context.tx, account.account_id) is not None:
         text = "The account has a second factor. Replacing it needs the current password (rule 122)."
         raise Refuse("field_missing", text, field="current_password")
-    await check_current(context, account, new.password)
-    await factors.put(context.tx, new.factor)
+    await check_current(context, account, prepared.password)
+    await factors.put(context.tx, prepared.factor)
     await sessions.end_all_of(context.tx, account.account_id, but=message.session or "")
-    await record(context, account.account_id, "factor_added", "reported", "user")
+    await record(context, account.account_id, "factor_added", ground="reported", actor="user")
     context.notify(
         "account.factor_added", account.email, {"name": account.name, "changed_on": context.today.isoformat()}
     )
@@ -124,8 +132,8 @@ async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
     await sessions.end_all_of(context.tx, account.account_id)
     await logins.forget(context.tx, account.email)
     await record(context, account.account_id, "factor_removed", "administrator", message.administrator, message.reason)
-    facts = {"name": account.name, "changed_on": context.today.isoformat()}
-    context.notify("account.factor_removed", account.email, facts)
+    template_vars = {"name": account.name, "changed_on": context.today.isoformat()}
+    context.notify("account.factor_removed", account.email, template_vars)
     return DONE
 
 
@@ -142,7 +150,7 @@ async def encrypt_to_newest_key(context: Context) -> AsyncIterator[None]:
                 except SealBroken:  # it keeps its key, so `pmp keys list` still shows it
                     continue
                 await change(context, partial(_set_seed, factor=factor, seed=seed))
-            yield
+            yield  # lets the scheduler commit this page
 
 
 async def _set_seed(context: Context, factor: Factor, seed: str) -> None:

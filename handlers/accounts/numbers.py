@@ -1,4 +1,8 @@
-"""Keep an NPI or a personal DEA number with one person (rules 3, 102)."""
+"""Make sure that an NPI or a personal DEA number belongs to only one open account (rules 3, 102).
+
+An account is open if it is active or suspended. It has the same ID as the registration that it began as. A prescriber
+has one main DEA number, on which access depends, and may have additional ones.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,8 @@ async def check_unused(tx: Transaction, account_id: str, wanted: Collection[str]
     """Refuse the message if another open account has one of the numbers that an account is about to get."""
     await numbers.lock(tx)
     for number in wanted:
-        if any(one.is_open and one.registration_id != account_id for one in await numbers.holders(tx, number)):
+        holders = await numbers.holders(tx, number)
+        if any(holder.is_open and holder.registration_id != account_id for holder in holders):
             text = "Another open account has this NPI or DEA number (rule 3). One of the two must be closed first."
             raise Refuse("number_in_use", text, field=field)
 
@@ -38,45 +43,53 @@ async def check_may_reopen(tx: Transaction, account_id: str) -> None:
 async def own_numbers(tx: Transaction, account_id: str) -> list[str]:
     """Return the numbers that identify the user of an account, each once."""
     registration = await registrations.get(tx, account_id)
-    own = [] if registration is None else [*numbers.personal(registration.applicant).values()]
-    if held := await credentials.number_of(tx, account_id, "dea"):
-        own.append(held)
-    own += await additional_dea_numbers.of_account(tx, account_id)
-    return list(dict.fromkeys(map(plain_number, own)))
+    identifiers = [] if registration is None else [*numbers.personal(registration.applicant).values()]
+    if main_dea_number := await credentials.number_of(tx, account_id, "dea"):
+        identifiers.append(main_dea_number)
+    identifiers += await additional_dea_numbers.of_account(tx, account_id)
+    return list(dict.fromkeys(map(plain_number, identifiers)))
 
 
 async def has_lapsed_dea(context: Context, account_id: str) -> bool:
     """Return whether the licensing system has reported the end of the account's main DEA number."""
-    held = await credentials.of_account(context.tx, account_id)
-    return any(main.kind == "dea" and main.lapses_on <= context.today for main in held)
+    main_credentials = await credentials.of_account(context.tx, account_id)
+    return any(credential.kind == "dea" and credential.lapses_on <= context.today for credential in main_credentials)
 
 
 async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field: str) -> None:
-    """Give an account one more valid DEA number. An account without any gets it as its main number (rule 21).
+    """Add a valid DEA number to an account. If the account has none yet, it becomes the main number (rule 21).
 
-    A number that the account has changes nothing. Nor does its institution's, which is personal only with the suffix.
+    A number that the account already has changes nothing. Neither does the number of the user's institution, which
+    identifies a person only together with a suffix.
 
     Raises:
         Refuse: The account is open, and another open account has the number.
     """
     await numbers.lock(tx)
-    account, registration = await accounts.get(tx, account_id), await registrations.get(tx, account_id)
+    account = await accounts.get(tx, account_id)
+    registration = await registrations.get(tx, account_id)
     if account is None or registration is None:
         raise ACCOUNT_UNKNOWN
-    form, main = registration.applicant, await credentials.number_of(tx, account_id, "dea")
-    if plain_number(number) in (main, plain_number(form.institution_dea_number or "")):
+    form = registration.applicant
+    main_number = await credentials.number_of(tx, account_id, "dea")
+    if plain_number(number) in (main_number, plain_number(form.institution_dea_number or "")):
         return
     if account.state in ("active", "suspended"):
         await check_unused(tx, account_id, [number], field=field)
-    if main is None:
+    if main_number is None:
         await credentials.set_number(tx, account_id, "dea", number)
-    else:  # every earlier review has the number on the form, so it counts for the new number too
-        await additional_dea_numbers.add(tx, account_id, number, counts_as=form.dea_number or main)
+    else:
+        # Earlier reviews of patient reports are recorded under the number on the form. They count for the new number too.
+        await additional_dea_numbers.add(tx, account_id, number, counts_as=form.dea_number or main_number)
     await recount_prescriber(tx, account_id)
 
 
 async def recount_prescriber(tx: Transaction, account_id: str) -> None:
-    """Mark the patients whose treatments may change, after a change of an account's numbers or of its approved name."""
+    """Flag this prescriber's patients for recalculation, after the account's numbers or approved name have changed.
+
+    A prescriber must regularly review the patients under their treatment, and fills are attributed to them by number
+    and name.
+    """
     await prescriber_numbers.rematch_account(tx, account_id)
     if main_number := await credentials.number_of(tx, account_id, "dea"):  # Earlier reviews count for it too.
         await additional_dea_numbers.recount(tx, [main_number])

@@ -1,4 +1,9 @@
-"""Set a new password, or request a link to do so (rules 30–32, 35, 36, 38)."""
+"""Change a password, or reset it through an emailed link (rules 30–32, 35, 36, 38).
+
+The "owner" of a password is an account, or the registration of an applicant who has no account yet. Hashing is slow, so
+it happens before the transaction: a ``read_first`` function supplies ``context.snapshot`` to the ``prepare`` function,
+whose result the handler finds in ``context.prepared``. Raising ``Conflict`` makes the worker retry the message.
+"""
 
 from __future__ import annotations
 
@@ -24,48 +29,54 @@ _LINK_NOT_VALID = Refuse("link_not_valid", "The link is unknown, used, replaced 
 
 
 def make_reset_link(_: AccountPasswordResetRequested, context: PrepareContext) -> Link:
-    """Make a link, also if the address is unknown (rule 36)."""
+    """Make a link even if the address is unknown, so that the timing reveals nothing (rule 36)."""
     return new_link(context.programme.vault, "/reset")
 
 
 @handles(AccountPasswordResetRequested, prepare=make_reset_link)
 async def request_reset(context: HandlerContext[AccountPasswordResetRequested, Link]) -> Done:
-    """E-mail a link for a new password. Earlier links no longer work (rule 36).
+    """Email a password reset link, which invalidates earlier links (rule 36).
 
-    An unknown address gets the same answer after the same statements, but no e-mail.
+    An unknown address gets the same reply after the same SQL statements, but no email.
     """
-    address, policy, link = context.message.address, context.policy, context.prepared
-    requests = await reset_links.count_requests(context.tx, address, context.now - timedelta(hours=1))
-    if requests >= policy.resets_per_hour:
+    address = context.message.address
+    policy = context.policy
+    link = context.prepared
+    recent_requests = await reset_links.count_requests(context.tx, address, context.now - timedelta(hours=1))
+    if recent_requests >= policy.resets_per_hour:
         raise Refuse("too_many_requests", "This address has asked too often within an hour (rule 36).", field="address")
     account = await accounts.by_address(context.tx, address)
     applicant = await applicants.by_address(context.tx, address)
     account_id = account.account_id if account is not None else ""
     owner_id = account_id or (applicant.registration_id if applicant is not None else "")
-    until = context.now + timedelta(minutes=policy.reset_minutes)
-    sent = SentLink(link.link_id, owner_id, link.secret_hash, "open", until)
-    await reset_links.insert(context.tx, address, sent, context.now)
-    if (owner := account or applicant) is not None:
+    expires_at = context.now + timedelta(minutes=policy.reset_minutes)
+    stored_link = SentLink(link.link_id, owner_id, link.secret_hash, "open", expires_at)
+    await reset_links.insert(context.tx, address, stored_link, context.now)
+    owner = account or applicant
+    if owner is not None:
+        # ``link.fact`` is the link as a template variable, with its secret encrypted.
         context.notify(
             "account.password_reset",
             owner.email,
-            {"name": _greeted(owner), "link": link.fact, "minutes_valid": policy.reset_minutes},
+            {"name": _greeting_name(owner), "link": link.fact, "minutes_valid": policy.reset_minutes},
         )
     context.publish("account.password_reset_requested", {"account_id": account_id or None})
     return DONE
 
 
-def _greeted(owner: Account | Registration) -> str:
-    return owner.name if isinstance(owner, Account) else owner.verified_name or "applicant"
+def _greeting_name(owner: Account | Registration) -> str:
+    if isinstance(owner, Account):
+        return owner.name
+    return owner.verified_name or "applicant"
 
 
 async def read_reset(tx: Transaction, message: AccountPasswordReset) -> tuple[SentLink | None, str | None]:
     """Return the link, and the hash of the present password of the account or registration."""
-    reset = await reset_links.get(tx, message.reset_id)
-    if reset is None:
+    reset_link = await reset_links.get(tx, message.reset_id)
+    if reset_link is None:
         return None, None
-    owner = await accounts.get(tx, reset.account_id) or await registrations.get(tx, reset.account_id)
-    return reset, owner.password_hash if owner is not None else None
+    owner = await accounts.get(tx, reset_link.account_id) or await registrations.get(tx, reset_link.account_id)
+    return reset_link, owner.password_hash if owner is not None else None
 
 
 def prepare_reset(message: AccountPasswordReset, context: PrepareContext) -> NewPassword:
@@ -74,40 +85,40 @@ def prepare_reset(message: AccountPasswordReset, context: PrepareContext) -> New
     Check the link first. Otherwise anybody could find out the present password, or keep the processor busy.
     """
     token = open_sealed(message.token, "token", context).secret
-    reset: SentLink | None
-    reset, present = context.snapshot
-    if reset is None or not reset.is_open(context.now) or not is_secret_of(token, reset.secret_hash):
+    reset_link: SentLink | None
+    reset_link, current_hash = context.snapshot
+    if reset_link is None or not reset_link.is_open(context.now) or not is_secret_of(token, reset_link.secret_hash):
         raise _LINK_NOT_VALID
-    return hash_new_password(message.password, present, context)
+    return hash_new_password(message.password, current_hash, context)
 
 
 @handles(AccountPasswordReset, prepare=prepare_reset, read_first=read_reset)
 async def reset_password(context: HandlerContext[AccountPasswordReset, NewPassword]) -> Done:
     """Set the new password, use up the link and end a lock (rules 35–37)."""
-    reset = await reset_links.get(context.tx, context.message.reset_id)
-    if reset is None or not reset.is_open(context.now):
+    reset_link = await reset_links.get(context.tx, context.message.reset_id)
+    if reset_link is None or not reset_link.is_open(context.now):
         raise _LINK_NOT_VALID
-    applicant = await applicants.get_for_update(context.tx, reset.account_id)
-    account = await accounts.get_for_update(context.tx, reset.account_id)
+    applicant = await applicants.get_for_update(context.tx, reset_link.account_id)
+    account = await accounts.get_for_update(context.tx, reset_link.account_id)
     owner = account if account is not None and account.state in ("active", "suspended") else applicant
     if owner is None:
         raise _LINK_NOT_VALID
     _check_unchanged(owner, context.prepared)
-    if not await reset_links.use(context.tx, reset.link_id):
+    if not await reset_links.use(context.tx, reset_link.link_id):
         raise Conflict("The link was used or replaced at the same time.")
     await logins.forget(context.tx, owner.email)
     if isinstance(owner, Account):
-        return await _store(context, owner, context.prepared, context.today)
+        return await _store_for_account(context, owner, context.prepared, context.today)
     return await _store_for_applicant(context, owner, context.prepared)
 
 
 async def _store_for_applicant(context: AnyContext, applicant: Registration, password: NewPassword) -> Done:
-    """Store the password. Its days count from the approval, so the answer has the earliest expiry (rule 32)."""
+    """Store an applicant's password. Its lifetime starts at approval, so the reply has the earliest possible expiry (rule 32)."""
     await applicants.set_password(
         context.tx, applicant.registration_id, password_hash=password.password_hash, replaces=password.compared_with
     )
-    facts = {"name": _greeted(applicant), "changed_on": context.today.isoformat()}
-    context.notify("account.password_changed", applicant.email, facts)
+    template_vars = {"name": _greeting_name(applicant), "changed_on": context.today.isoformat()}
+    context.notify("account.password_changed", applicant.email, template_vars)
     return Done({"expires_on": expires_on(context.today, context.policy).isoformat()})
 
 
@@ -120,7 +131,11 @@ class PasswordChange:
 
 
 def prepare_change(message: AccountPasswordSet, context: PrepareContext) -> PasswordChange:
-    """Compare the current password, and hash the new one. Its refusal waits, because it may reveal the current one."""
+    """Compare the current password, and hash the new one.
+
+    A refusal of the new password is held back until the current one is verified, because "unchanged" would reveal the
+    password.
+    """
     current = compare_current(message.current_password, context)
     try:
         return PasswordChange(current, hash_new_password(message.password, context.snapshot.password_hash, context))
@@ -137,22 +152,24 @@ async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChang
     if account.state in ("revoked", "deactivated"):
         raise Refuse("account_closed", f"The account is {account.state} (rule 20).", field="account_id")
     await check_current(context, account, context.prepared.current)
-    new = context.prepared.new
-    if isinstance(new, Refuse):
-        raise new
-    _check_unchanged(account, new)
-    set_on = context.policy.local_date(min(context.message.set_at or context.now, context.now))
+    new_password = context.prepared.new
+    if isinstance(new_password, Refuse):
+        raise new_password
+    _check_unchanged(account, new_password)
+    set_at = min(context.message.set_at or context.now, context.now)
+    set_on = context.policy.local_date(set_at)
     if set_on < account.password_set_on:
         raise Refuse("superseded", "A later password is set already.", field="set_at")
-    return await _store(context, account, new, set_on)
+    return await _store_for_account(context, account, new_password, set_on)
 
 
-def _check_unchanged(owner: Account | Registration, new: NewPassword) -> None:
-    if owner.password_hash != new.compared_with:
+def _check_unchanged(owner: Account | Registration, new_password: NewPassword) -> None:
+    if owner.password_hash != new_password.compared_with:
         raise Conflict("The password changed while the new one was hashed.")
 
 
-async def _store(context: AnyContext, account: Account, password: NewPassword, set_on: date) -> Done:
+async def _store_for_account(context: AnyContext, account: Account, password: NewPassword, set_on: date) -> Done:
+    """Store the password, end all sessions and reset links, and email the user."""
     expiry = expires_on(set_on, context.policy)
     await accounts.set_password(
         context.tx,
@@ -164,9 +181,9 @@ async def _store(context: AnyContext, account: Account, password: NewPassword, s
     )
     await reset_links.invalidate_all(context.tx, account.account_id)
     await sessions.end_all_of(context.tx, account.account_id)
-    facts = {"name": account.name, "changed_on": set_on.isoformat()}
-    if not account.password_hash:
-        facts["which"] = "first"
-    context.notify("account.password_changed", account.email, facts)
+    template_vars = {"name": account.name, "changed_on": set_on.isoformat()}
+    if not account.password_hash:  # an imported account starts without a password
+        template_vars["which"] = "first"
+    context.notify("account.password_changed", account.email, template_vars)
     context.publish("account.password_set", {"account_id": account.account_id, "expires_on": expiry.isoformat()})
     return Done({"expires_on": expiry.isoformat()})

@@ -1,4 +1,8 @@
-"""Open, check, hash and compare passwords before the transaction begins (rules 30–33 and 36–38)."""
+"""Decrypt, validate, hash and compare passwords before the transaction begins (rules 30–33 and 36–38).
+
+A portal sends each password "sealed": encrypted to the workers' public key, together with the sender, the message ID
+and the time. The vault holds the private keys and computes the hashes.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from handlers.program.policy import Policy
 from handlers.secrets import Contents, SealBroken
 from messages.values.sentences import joined
 
-_COMMON = frozenset(
+_COMMON_WORDS = frozenset(
     """
     aa ab abc abcabc abcd abcde abcdef abcdefg abcdefgh access account admin administrator america april asdf asdfgh
     asdfghjkl august autumn baseball basketball batman changeit changeme charlie chocolate computer connecticut cookie
@@ -24,24 +28,28 @@ _COMMON = frozenset(
     tigger trustno tuesday user wednesday welcome whatever winter yankees zaqwsx zaqxsw zxc zxcvbn zxcvbnm
     """.split()
 )
-"""Words in the most common passwords, and words of this programme. With ``1!`` at the end they meet the other requirements."""
-_AS_LETTERS = str.maketrans("@4301!$5", "aaeoiiss")
+"""The words in the most common passwords, and words from this field. Adding ``1!`` would meet the other requirements."""
+_UNDO_SUBSTITUTIONS = str.maketrans("@4301!$5", "aaeoiiss")
 
 
 def is_common(password: str) -> bool:
     """Return whether the password is a common word with digits and symbols: ``Password1!``, ``P@ssw0rd``, ``Summer-2026``."""
-    plain = password.casefold()
-    spelled = plain.rstrip("0123456789!?@#$%&*+=.,-_ ").translate(_AS_LETTERS)
-    return not _COMMON.isdisjoint("".join(filter(str.isalpha, text)) for text in (plain, spelled))
+    lowercase = password.casefold()
+    without_suffix = lowercase.rstrip("0123456789!?@#$%&*+=.,-_ ")
+    for variant in (lowercase, without_suffix.translate(_UNDO_SUBSTITUTIONS)):
+        letters = "".join(filter(str.isalpha, variant))
+        if letters in _COMMON_WORDS:
+            return True
+    return False
 
 
 def weaknesses(password: str, policy: Policy) -> tuple[str, ...]:
     """Return what the password lacks, in words for the user (rule 30)."""
     requirements = (
         (len(password) >= policy.password_length_min, f"at least {policy.password_length_min} characters"),
-        (any(c.isupper() for c in password), "an upper-case letter"),
-        (any(c.islower() for c in password), "a lower-case letter"),
-        (any(not c.isalnum() and not c.isspace() for c in password), "a symbol"),
+        (any(character.isupper() for character in password), "an upper-case letter"),
+        (any(character.islower() for character in password), "a lower-case letter"),
+        (any(not character.isalnum() and not character.isspace() for character in password), "a symbol"),
     )
     return tuple(text for is_met, text in requirements if not is_met)
 
@@ -52,7 +60,7 @@ def expires_on(set_on: date, policy: Policy) -> date:
 
 
 def warn_of_expiring_password(context: Context, account_id: str, email: str, name: str, expires_on: date) -> None:
-    """Warn that a password expires soon. The sweep and a login give at most one e-mail a day (rules 33, 34)."""
+    """Warn that a password expires soon. The sweep and a login give at most one email a day (rules 33, 34)."""
     context.notify(
         "account.password_expiring",
         email,
@@ -65,35 +73,40 @@ def warn_of_expiring_password(context: Context, account_id: str, email: str, nam
 
 @dataclass(frozen=True, slots=True)
 class NewPassword:
-    """The hash of a new password, and the present hash that it was compared with. None: the account was unknown."""
+    """The hash of a new password."""
 
     password_hash: str
     compared_with: str | None
+    """The stored hash at the time of the check, so that the handler can detect a change. None if the account was unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckedPassword:
-    """Whether the password was right, and the hash that it was compared with. None: nobody has the address."""
+    """The result of comparing a password with the stored hash."""
 
     is_right: bool
     compared_with: str | None
+    """The stored hash at the time of the check, so that the handler can detect a change. None if nobody has the address."""
 
 
 def open_sealed(sealed: str, field: str, context: PrepareContext) -> Contents:
     """Return a secret in clear text. It must never be stored. Refuse a secret that cannot be opened."""
-    programme, envelope = context.programme, context.envelope
-    may_be_old = context.is_from_before_upgrade or envelope.sender in programme.publishers.legacy
+    programme = context.programme
+    envelope = context.envelope
+    allows_legacy_format = context.is_from_before_upgrade or envelope.sender in programme.publishers.legacy
     try:
-        return programme.vault.open(sealed, envelope, old_sealing_at=context.received_at if may_be_old else None)
-    except SealBroken as broken:
-        raise Refuse(f"{field}_not_readable", f"The {field} {broken}.", field=field) from None
+        return programme.vault.open(
+            sealed, envelope, old_sealing_at=context.received_at if allows_legacy_format else None
+        )
+    except SealBroken as error:
+        raise Refuse(f"{field}_not_readable", f"The {field} {error}.", field=field) from None
 
 
-def _open_new(sealed: str, context: PrepareContext) -> str:
+def _decrypt_new_password(sealed: str, context: PrepareContext) -> str:
     """Return a new password in clear text. Refuse a weak one (rule 30)."""
     password = open_sealed(sealed, "password", context).secret
-    if lacks := weaknesses(password, context.programme.policy):
-        raise Refuse("password_too_weak", f"Use {joined(lacks)} (rule 30).", field="password")
+    if unmet_requirements := weaknesses(password, context.programme.policy):
+        raise Refuse("password_too_weak", f"Use {joined(unmet_requirements)} (rule 30).", field="password")
     if is_common(password):
         text = "The password is a common word with few changes, so it is easy to guess. Choose another one (rule 30)."
         raise Refuse("password_too_common", text, field="password")
@@ -102,12 +115,13 @@ def _open_new(sealed: str, context: PrepareContext) -> str:
 
 def hash_first_password(sealed: str, context: PrepareContext) -> str:
     """Return the hash of the password of a new registration. Refuse a weak password (rules 30, 38)."""
-    return context.programme.vault.hash(_open_new(sealed, context))
+    return context.programme.vault.hash(_decrypt_new_password(sealed, context))
 
 
 def hash_new_password(sealed: str, present: str | None, context: PrepareContext) -> NewPassword:
     """Return the hash of a new password. Refuse a weak password, and the present one (rules 30, 31, 38)."""
-    password, vault = _open_new(sealed, context), context.programme.vault
+    password = _decrypt_new_password(sealed, context)
+    vault = context.programme.vault
     if present is not None and vault.is_hash_of(present, password):
         raise Refuse("password_unchanged", "The new password equals the previous one (rule 31).", field="password")
     return NewPassword(vault.hash(password), compared_with=present)
@@ -116,9 +130,9 @@ def hash_new_password(sealed: str, present: str | None, context: PrepareContext)
 def check_password(
     sealed: str, present: str | None, context: PrepareContext, *, field: str = "password"
 ) -> CheckedPassword:
-    """Compare the password of a login with the stored hash. Without a hash it takes as long, and is wrong (rule 36).
+    """Compare the password of a login with the stored hash. Without a hash, it takes just as long and fails (rule 36).
 
-    Refuse a password that was sealed too long ago. Otherwise somebody could send a recorded login again.
+    A password that was sealed too long ago is refused. Otherwise someone could replay a recorded login.
     """
     contents = open_sealed(sealed, field, context)
     minutes = context.programme.policy.login_sealed_minutes

@@ -1,4 +1,10 @@
-"""Find the account of a practitioner by all the identifiers that a health record system has for that person (rule 94)."""
+"""Find a practitioner's account from all the identifiers that an EHR system has for that person (rule 94).
+
+An identifier is an account ID, an NPI, a DEA number or a state license number. Each identifier yields a set of
+candidate accounts, and exactly one account must be in all the sets. For example, if a license matches the accounts A
+and B, and the NPI matches only A, the result is A. A "holder" is an account or pending registration that has a given
+number.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +18,10 @@ from store.accounts import numbers
 from store.accounts.numbers import Holder
 from store.contract import Transaction
 
-_LABELS: Final = {NPI: "NPI:", DEA: "DEA:", LICENSE: "license:", ACCOUNT: "account:"}
-"""With a label, an identifier is not the id of any account, so the workers refuse it."""
+_PREFIXES: Final = {NPI: "NPI:", DEA: "DEA:", LICENSE: "license:", ACCOUNT: "account:"}
+"""With such a prefix, an identifier cannot be the ID of any account, so the workers refuse the request."""
+_VALUE_LENGTH_MAX: Final = 56
+"""With the longest prefix, this fills the 64 characters of an ID."""
 _SHARED_NUMBER: Final = (
     "Two accounts have this NPI, DEA number or license, so it does not say who asks. "
     "Call the program office, or send the account's id."
@@ -41,49 +49,69 @@ class _User(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """The id with which to ask. Without an account it is the user's number, so that the workers record whom they refuse."""
+    """The result of looking up a practitioner."""
 
     account_id: str
+    """The account's ID. If there is no single match, it is a prefixed identifier, so that the refusal records who asked."""
     doubt: str = ""
-    """Why the identifiers do not name one person."""
+    """The reason why the identifiers do not point to one person. Empty if there is no conflict."""
 
 
 async def account_of(tx: Transaction, user: _User) -> Found:
-    """Return the one account that the identifiers name. An identifier that no account has is ignored."""
-    identifiers = sorted(user.identifiers, key=lambda identifier: identifier.system != ACCOUNT)
-    first = identifiers[0]
-    unknown = f"{_LABELS[first.system]}{first.value[:56]}"
-    has_id = first.system == ACCOUNT
-    named = [{one.value} for one in identifiers if one.system == ACCOUNT]
-    in_use: dict[str, Holder] = {}
-    closed: list[Holder] = []
-    for one in identifiers[len(named) :]:
-        if not has_id and one.system != LICENSE and await numbers.rivals(tx, one.value):
-            return Found(unknown, _SHARED_NUMBER)
-        holders = await _holders(tx, one, user.last_names)
-        if found := {holder.registration_id: holder for holder in holders if holder.is_open}:
-            named.append(set(found))
-            in_use |= found
-        elif one.system != LICENSE:
-            closed += [holder for holder in holders if holder.is_closed][-1:]
-    if not named:
-        return Found(unknown)
-    fitting = set.intersection(*named)
-    if len(fitting) != 1:
-        return Found(unknown, _SHARED_NUMBER if fitting else _DIFFERENT_PERSONS)
-    (account_id,) = fitting
-    if account_id in in_use and not all(in_use[account_id].identity.is_same(one.identity) for one in closed):
-        return Found(unknown, _DIFFERENT_PERSONS)
+    """Return the one account that the identifiers point to. An identifier that no account has is ignored."""
+    account_ids = [identifier for identifier in user.identifiers if identifier.system == ACCOUNT]
+    other_identifiers = [identifier for identifier in user.identifiers if identifier.system != ACCOUNT]
+    preferred = (account_ids or other_identifiers)[0]
+    placeholder_id = f"{_PREFIXES[preferred.system]}{preferred.value[:_VALUE_LENGTH_MAX]}"
+
+    candidate_sets = [{identifier.value} for identifier in account_ids]
+    open_holders: dict[str, Holder] = {}
+    former_holders: list[Holder] = []
+    for identifier in other_identifiers:
+        is_unique_number = identifier.system != LICENSE
+        # "Rivals" are accounts that dispute one number. Only an account ID can tell which of them is meant.
+        if not account_ids and is_unique_number and await numbers.rivals(tx, identifier.value):
+            return Found(placeholder_id, _SHARED_NUMBER)
+        holders = await _find_holders(tx, identifier, user.last_names)
+        candidates = {holder.registration_id: holder for holder in holders if holder.is_open}
+        if candidates:
+            candidate_sets.append(set(candidates))
+            open_holders |= candidates
+        elif is_unique_number:
+            closed_holders = [holder for holder in holders if holder.is_closed]
+            former_holders += closed_holders[-1:]  # only the newest
+    return _choose_account(candidate_sets, open_holders, former_holders, placeholder_id)
+
+
+def _choose_account(
+    candidate_sets: list[set[str]], open_holders: dict[str, Holder], former_holders: list[Holder], placeholder_id: str
+) -> Found:
+    """Return the only account that is in every set, unless one of the numbers belonged to another person's closed account."""
+    if not candidate_sets:
+        return Found(placeholder_id)
+    common_ids = set.intersection(*candidate_sets)
+    if not common_ids:
+        return Found(placeholder_id, _DIFFERENT_PERSONS)
+    if len(common_ids) > 1:
+        return Found(placeholder_id, _SHARED_NUMBER)
+    (account_id,) = common_ids
+    if account_id in open_holders:
+        identity = open_holders[account_id].identity
+        if not all(identity.is_same(holder.identity) for holder in former_holders):
+            return Found(placeholder_id, _DIFFERENT_PERSONS)
     return Found(account_id)
 
 
-async def _holders(tx: Transaction, identifier: _Identifier, last_names: Sequence[str]) -> list[Holder]:
-    """Return who has an identifier. Boards and states repeat each other's numbers, so a license needs the last name too."""
+async def _find_holders(tx: Transaction, identifier: _Identifier, last_names: Sequence[str]) -> list[Holder]:
+    """Return who has an identifier. Boards and states reuse each other's numbers, so a license must match the last name too."""
     if identifier.system != LICENSE:
-        return [one for one in await numbers.holders(tx, identifier.value) if not one.is_replaced]
-    wanted = set(map(_compared, last_names))
-    return [one for one in await numbers.licensed(tx, identifier.value) if wanted & set(map(_compared, one.last_names))]
+        holders = await numbers.holders(tx, identifier.value)
+        # ``is_replaced`` means that the number is only on the original form, and the account now has another one.
+        return [holder for holder in holders if not holder.is_replaced]
+    user_names = set(map(_normalize_last_name, last_names))
+    licensees = await numbers.licensed(tx, identifier.value)
+    return [holder for holder in licensees if not user_names.isdisjoint(map(_normalize_last_name, holder.last_names))]
 
 
-def _compared(last_name: str) -> str:
+def _normalize_last_name(last_name: str) -> str:
     return "".join(name_words(surname(last_name)))

@@ -1,4 +1,9 @@
-"""Changes that a user reports: name, workplace, employment and e-mail address (rule 22)."""
+"""Handle the changes that a user reports: name, workplace, employment and email address (rule 22).
+
+"Address" always means email address. A new address takes effect when its owner opens the link that was sent to it. If
+an administrator starts the change for a user, it is a change request, which a second administrator must also approve
+(rule 125). A handler's ``prepare`` function runs before the transaction, and its result is ``context.prepared``.
+"""
 
 from __future__ import annotations
 
@@ -38,12 +43,25 @@ def _check_open(account: Account) -> None:
         raise Refuse("account_closed", "The account is revoked or deactivated (rule 20).", field="account_id")
 
 
-_WITH_STATE = ("employment", "role")
-_STATES = {
+_STATUS_FIELDS = ("employment", "role")
+"""The fields whose new value is recorded in the account's history. For all others, only the name is recorded."""
+_STATUS_TEXTS = {
     "employed": "is employed", "self_employed": "is self-employed", "on_leave": "is on leave",
     "ended": "is no longer employed", "retired": "has retired", "given_up": "no longer works in this role",
     "kept": "still works in this role",
 }  # fmt: skip
+
+
+def _summarize_change(message: AccountProfileChanged) -> str:
+    """Return the entry for the account's history, such as ``employment: is on leave, phone``."""
+    values = message.model_dump(exclude_none=True, exclude={"account_id"})
+    phrases = []
+    for name in sorted(values):
+        if name in _STATUS_FIELDS:
+            phrases.append(f"{name}: {_STATUS_TEXTS[values[name]]}")
+        else:
+            phrases.append(name)
+    return ", ".join(phrases)
 
 
 @handles(AccountProfileChanged)
@@ -53,30 +71,41 @@ async def change_profile(context: HandlerContext[AccountProfileChanged]) -> Done
     account = await held_account(context, message.account_id)
     _check_open(account)
     await accounts.set_profile(context.tx, account, message)
-    given = message.model_dump(exclude_none=True, exclude={"account_id"})
-    changed = [f"{name}: {_STATES[given[name]]}" if name in _WITH_STATE else name for name in sorted(given)]
-    await record(context, account.account_id, "profile", "reported", "user", ", ".join(changed))
-    why = None
+    await record(
+        context, account.account_id, "profile", ground="reported", actor="user", reason=_summarize_change(message)
+    )
+    ineligibility_reason = None
     if message.employment in ("ended", "retired"):
-        why = f"employment_{message.employment}"
+        ineligibility_reason = f"employment_{message.employment}"
     elif message.role == "given_up":
-        why = "role_given_up"
-    if why is not None:
-        await suspensions.report_eligibility(context.tx, account.account_id, why, context.now)
-        context.publish("account.eligibility_in_question", {"account_id": account.account_id, "why": why})
+        ineligibility_reason = "role_given_up"
+    if ineligibility_reason is not None:
+        await suspensions.report_eligibility(context.tx, account.account_id, ineligibility_reason, context.now)
+        context.publish(
+            "account.eligibility_in_question", {"account_id": account.account_id, "why": ineligibility_reason}
+        )
     context.publish("account.profile_changed", {"account_id": account.account_id})
-    return Done({"before_administrators": why is not None})
+    return Done({"before_administrators": ineligibility_reason is not None})
 
 
 @handles(AccountEligibilityKept)
 async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> Done:
-    """Store that an administrator kept an account after a reported change, or although its agency dropped it (rules 8, 22)."""
+    """Record an administrator's decision to keep an account whose eligibility was in question (rules 8, 22).
+
+    Either the user reported a change such as retirement, or their law enforcement agency dropped them from its staff
+    list.
+    """
     account = await held_account(context, context.message.account_id)
-    by = context.message.administrator
-    was_reported = await suspensions.decide_eligibility(context.tx, account.account_id, "kept", by=by, now=context.now)
-    if not await agencies.keep(context.tx, account.email, context.today) and not was_reported:
+    administrator = context.message.administrator
+    was_reported = await suspensions.decide_eligibility(
+        context.tx, account.account_id, "kept", by=administrator, now=context.now
+    )
+    was_delisted = await agencies.keep(context.tx, account.email, context.today)
+    if not was_delisted and not was_reported:
         raise Refuse("nothing_to_look_at", "No change of this account waits for an administrator.", field="account_id")
-    await record(context, account.account_id, "eligibility_kept", "reported" if was_reported else "delisted", by)
+    await record(
+        context, account.account_id, "eligibility_kept", "reported" if was_reported else "delisted", administrator
+    )
     return DONE
 
 
@@ -91,14 +120,15 @@ def prepare_address_change(message: AccountEmailChangeRequested, context: Prepar
 @handles(AccountEmailChangeRequested, prepare=prepare_address_change, read_first=read_current)
 async def request_new_address(context: HandlerContext[AccountEmailChangeRequested, _LinkAndPassword]) -> Done:
     """Send a link to the new address. The address changes when the user opens it (rule 22)."""
-    message, (link, password) = context.message, context.prepared
+    message = context.message
+    link, password = context.prepared
     account = await held_account(context, message.account_id)
     await check_current(context, account, password)
     await _check_new_address(context.tx, account, message.new_email)
     _send_link(context, link, message.new_email)
-    until = _link_ends_at(context)
-    sent = SentLink(link.link_id, account.account_id, link.secret_hash, "open", until, message.new_email)
-    await reset_links.insert_address_change(context.tx, sent, context.now)
+    expires_at = _compute_link_expiry(context)
+    stored_link = SentLink(link.link_id, account.account_id, link.secret_hash, "open", expires_at, message.new_email)
+    await reset_links.insert_address_change(context.tx, stored_link, context.now)
     return DONE
 
 
@@ -109,19 +139,20 @@ def _make_link(message: AccountEmailChangeStarted, context: PrepareContext) -> L
 @handles(AccountEmailChangeStarted, prepare=_make_link)
 async def start_new_address(context: HandlerContext[AccountEmailChangeStarted, Link]) -> Done:
     """Send a link to the new address, and warn the present one. A second administrator decides (rule 125)."""
-    message, link = context.message, context.prepared
+    message = context.message
+    link = context.prepared
     account = await held_account(context, message.account_id)
     await check_for_another(context, account, message.new_email, message.administrator)
     request = ChangeRequest(
         message.change_id,
         account.account_id,
-        "address",
-        message.new_email,
+        what="address",
+        value=message.new_email,
         asked_at=context.now,
         started_by=message.administrator,
         reason=message.reason,
         secret_hash=link.secret_hash,
-        expires_at=_link_ends_at(context),
+        expires_at=_compute_link_expiry(context),
     )
     await open_request(context, account, request)
     _send_link(context, link, message.new_email)
@@ -138,13 +169,13 @@ async def check_for_another(context: Context, account: Account, address: str, ad
         raise Refuse("own_account", "Nobody moves an account to their own address (rule 125).", field="new_email")
 
 
-def _link_ends_at(context: Context) -> datetime:
+def _compute_link_expiry(context: Context) -> datetime:
     return context.now + timedelta(hours=context.policy.address_change_hours)
 
 
 def _send_link(context: Context, link: Link, address: str) -> None:
-    until = moment_text(_link_ends_at(context), context.policy)
-    context.notify("account.email_change_confirm", address, {"link": link.fact, "expires_at_text": until})
+    expiry_text = moment_text(_compute_link_expiry(context), context.policy)
+    context.notify("account.email_change_confirm", address, {"link": link.fact, "expires_at_text": expiry_text})
 
 
 async def _check_new_address(tx: Transaction, account: Account, address: str) -> None:
@@ -174,32 +205,33 @@ def link_of(request: ChangeRequest) -> SentLink:
 def check_token(message: AccountEmailChangeConfirmed, context: PrepareContext) -> bool:
     """Return whether the token belongs to the link."""
     token = open_sealed(message.token, "token", context).secret
-    change: SentLink | None = context.snapshot
-    return change is not None and is_secret_of(token, change.secret_hash)
+    link: SentLink | None = context.snapshot
+    return link is not None and is_secret_of(token, link.secret_hash)
 
 
 @handles(AccountEmailChangeConfirmed, prepare=check_token, read_first=read_address_change)
 async def confirm_new_address(context: HandlerContext[AccountEmailChangeConfirmed, bool]) -> Done:
-    """Change the address, and e-mail the old one. Links sent to the old address no longer work (rule 22)."""
-    change = await reset_links.get_address_change(context.tx, context.message.change_id)
-    if not context.prepared or (change is not None and not change.is_open(context.now)):
+    """Change the address, and email the old one. Links sent to the old address no longer work (rule 22)."""
+    link = await reset_links.get_address_change(context.tx, context.message.change_id)
+    if not context.prepared or (link is not None and not link.is_open(context.now)):
         raise _LINK_NOT_VALID
-    if change is None:
+    if link is None:
         return await _confirm_started_change(context)
-    account = await accounts.get_for_update(context.tx, change.account_id)
+    account = await accounts.get_for_update(context.tx, link.account_id)
     assert account is not None  # accounts are never deleted
-    await _check_new_address(context.tx, account, change.new_email)
-    await move_account(context, account, change)
+    await _check_new_address(context.tx, account, link.new_email)
+    await move_account(context, account, link)
     await record(context, account.account_id, "email", "reported", "user")
     return Done({"account_id": account.account_id})
 
 
 async def _confirm_started_change(context: HandlerContext[AccountEmailChangeConfirmed, bool]) -> Done:
-    started = await change_requests.get(context.tx, context.message.change_id)
-    assert started is not None, "its token was right"
-    account = await held_account(context, started.account_id)
+    """Record that the link of a change started by an administrator was opened. The change still needs approval."""
+    unlocked_request = await change_requests.get(context.tx, context.message.change_id)
+    assert unlocked_request is not None, "its token was right"
+    account = await held_account(context, unlocked_request.account_id)
     # It may have ended while we waited for the account.
-    request = await change_requests.get(context.tx, started.change_id)
+    request = await change_requests.get(context.tx, unlocked_request.change_id)
     if request is None or not request.has_open_link(context.now):
         raise _LINK_NOT_VALID
     await _check_new_address(context.tx, account, request.value)
@@ -208,7 +240,7 @@ async def _confirm_started_change(context: HandlerContext[AccountEmailChangeConf
 
 
 async def move_account(context: Context, account: Account, change: SentLink) -> None:
-    """Use up the link, and give the account its address. End all that the old address could still do, and tell it."""
+    """Consume the link and give the account its new address. End the old address's sessions and links, and notify it."""
     if not await reset_links.use_address_change(context.tx, change.link_id):
         raise Conflict("The link was used or replaced at the same time.")
     await accounts.set_email(context.tx, account.account_id, change.new_email)
@@ -218,6 +250,6 @@ async def move_account(context: Context, account: Account, change: SentLink) -> 
     for request in await change_requests.open_of(context.tx, account.account_id):
         if request.what == "address":
             await end_request(context, account, request, "replaced")
-    facts = {"name": account.name, "changed_on": context.today.isoformat()}
-    context.notify("account.email_changed", account.email, facts)
+    template_vars = {"name": account.name, "changed_on": context.today.isoformat()}
+    context.notify("account.email_changed", account.email, template_vars)
     context.publish("account.email_changed", {"account_id": account.account_id})

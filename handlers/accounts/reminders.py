@@ -1,6 +1,7 @@
 """Check reminders about an account just before they are sent (rules 21, 23, 33 and 35).
 
 The checks read the account's current state, so it does not matter how a password was changed or a credential was renewed.
+They receive the template variables that were stored when the email was queued.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ async def _load_password_expiry(tx: Transaction, account_id: str) -> date | None
 async def refresh_credential_warning(
     tx: Transaction, account_id: str, kind: str, facts: Mapping[str, JsonValue], today: date
 ) -> Mapping[str, JsonValue] | None:
-    """Return the facts of a credential warning with the days left today, or None after a renewal or the expiration."""
+    """Return the variables of a credential warning with the days left today, or None after a renewal or the expiration."""
     account = await accounts.get(tx, account_id)
     if account is None or account.state not in ("active", "suspended"):
         return None

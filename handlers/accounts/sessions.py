@@ -1,6 +1,10 @@
-"""Begin, check and end the sessions of portals (rule 120).
+"""Start, check and end portal sessions (rule 120).
 
-Whoever changes the state, password or address of an account, or decides a registration, calls ``sessions.end_all_of``.
+The portal picks a random secret for each session, and the workers know only its hash. A session's ``holder`` is its
+type: ``account``, ``applicant``, ``link`` (opened with a one-time link), ``launch`` (opened from an EHR for one patient
+request) or ``code`` (the password was correct, and the MFA code is still missing).
+
+Code that changes an account's state, password or address, or decides a registration, must end all of its sessions.
 """
 
 from __future__ import annotations
@@ -19,7 +23,7 @@ from store.contract import Conflict
 
 SESSION_OVER = Refuse("session_over", "The session is unknown, or it has ended (rule 120).", field="session")
 _TIME_FOR_CODE = timedelta(minutes=10)  # enough to fetch a phone or the recovery codes
-_NOTED_EVERY = timedelta(seconds=30)  # so that most checks write nothing
+_ACTIVITY_WRITE_INTERVAL = timedelta(seconds=30)  # so that most checks write nothing
 
 
 async def check_unused(context: Context, session_hash: str) -> None:
@@ -29,9 +33,9 @@ async def check_unused(context: Context, session_hash: str) -> None:
 
 
 async def begin(context: Context, session_hash: str, holder: Holder, holder_id: str, address: str) -> Session:
-    """Store a new session. Call ``check_unused`` first."""
-    life = _TIME_FOR_CODE if holder == "code" else timedelta(hours=context.policy.session_hours)
-    session = Session(session_hash, holder, holder_id, address, seen_at=context.now, ends_at=context.now + life)
+    """Store a new session. The caller must first check that its hash is unused."""
+    lifetime = _TIME_FOR_CODE if holder == "code" else timedelta(hours=context.policy.session_hours)
+    session = Session(session_hash, holder, holder_id, address, seen_at=context.now, ends_at=context.now + lifetime)
     if not await sessions.insert(context.tx, session):
         raise Conflict("Another session with this hash began at the same time.")
     return session
@@ -52,10 +56,11 @@ async def running(context: Context, session_hash: str) -> Session:
 
 
 async def running_for(context: Context, session_hash: str, request_id: str | None) -> Session:
-    """Return the session of the launch with this request, or an ordinary one if there is no request (rule 123)."""
+    """Return an active session. A launch session must belong to this request, and any other needs None (rule 123)."""
     session = await running(context, session_hash)
     launch = await launches.of_session(context.tx, session_hash) if session.holder == "launch" else None
-    if request_id != (launch.request_id if launch else None):
+    expected_request_id = launch.request_id if launch else None
+    if request_id != expected_request_id:
         raise SESSION_OVER
     return session
 
@@ -69,19 +74,20 @@ async def new_user(context: Context, session: Session) -> SignedIn:
 
 async def check_still_running(context: AnyContext, _: object) -> None:
     """Refuse a repeated message that began a session, if that session is over."""
-    if await user_of(context, await running(context, context.message.session), 0) is None:
+    session = await running(context, context.message.session)
+    if await user_of(context, session, seconds_left=0) is None:
         raise SESSION_OVER
 
 
 @handles(SessionChecked, only_reads=True, is_recorded=False)
 async def check_session(context: HandlerContext[SessionChecked]) -> Done:
-    """Return the user of a session, and note the activity (rule 120)."""
+    """Return the user of a session, and record the activity (rule 120)."""
     session = await running_for(context, context.message.session, context.message.request_id)
-    is_due = context.now - session.seen_at >= _NOTED_EVERY
-    if is_due:
+    should_record_activity = context.now - session.seen_at >= _ACTIVITY_WRITE_INTERVAL
+    if should_record_activity:
         session = replace(session, seen_at=context.now)
     user = await user_of(context, session, seconds_left(context, session))
-    if user is None or (is_due and not await sessions.save(context.tx, session)):
+    if user is None or (should_record_activity and not await sessions.save(context.tx, session)):
         raise replace(SESSION_OVER, is_kept=True)
     return Done(user.as_json())
 

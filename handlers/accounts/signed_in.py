@@ -1,6 +1,14 @@
-"""Describe the user of a session, with what a portal can offer them (rules 120, 121). Nothing of it is stored."""
+"""Describe the user of a session, including the permissions that a portal uses to decide what to offer (rules 120, 121).
+
+The description is computed for each request and never stored. A session's ``holder`` is its type: ``account``,
+``applicant``, ``link`` (opened with a one-time link), ``launch`` (opened from an EHR) or ``code`` (still waiting for
+the MFA code). A role's ``history`` says which kind of patient report it may see, and ``delegates`` says whether it may
+supervise delegates.
+"""
 
 from __future__ import annotations
+
+from typing import Literal
 
 from handlers.context import Context
 from handlers.program.roles import Role
@@ -20,17 +28,18 @@ async def user_of(context: Context, session: Session, seconds_left: int) -> Sign
             if account is None or account.state != "active" or account.email != session.address:
                 return None
             if session.holder == "launch":
-                return _launched(context, account, seconds_left)
-            return await _account(context, account, seconds_left)
+                return _describe_launch_user(context, account, seconds_left)
+            return await _describe_account_user(context, account, seconds_left)
         case "applicant":
-            return await _applicant(context, session, seconds_left)
+            return await _describe_applicant(context, session, seconds_left)
         case "link":
-            return await _link_holder(context, session.address, seconds_left)
+            return await _describe_link_user(context, session.address, seconds_left)
         case "code":
             return None
 
 
-async def _account(context: Context, account: Account, seconds_left: int) -> SignedIn:
+async def _describe_account_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
+    """Describe a user who signed in with a password. They have no permissions until they set up MFA, if that is required."""
     role = context.programme.roles.named(account.role)
     factor = await factors.get(context.tx, account.account_id)
     needs_factor = factor is None and context.policy.second_factor_required
@@ -43,20 +52,26 @@ async def _account(context: Context, account: Account, seconds_left: int) -> Sig
         address=account.email,
         role=account.role,
         history=role.history,
-        rights=() if needs_factor else await _rights(context, account, role),
-        is_limited=not await has_full_access(context.tx, account.account_id, role),
+        rights=() if needs_factor else await _list_permissions(context, account, role),
+        is_limited=not await has_full_access(context.tx, account.account_id, role),  # training is missing
         terms_to_accept=new_terms.version if new_terms else None,
         password_expires_on=account.password_expires_on,
         days_left=days_left,
         remind=days_left <= context.policy.password_warning_days,
-        factor="enrolled" if factor else "needed" if needs_factor else "none",
+        factor=_mfa_status(is_enrolled=factor is not None, is_required=needs_factor),
         recovery_codes_left=len(factor.recovery_hashes) if factor else None,
         seconds_left=seconds_left,
     )
 
 
-def _launched(context: Context, account: Account, seconds_left: int) -> SignedIn:
-    """Give no rights, and tell nothing of password and second factor. The session opens one request (rule 123)."""
+def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", "needed", "none"]:
+    if is_enrolled:
+        return "enrolled"
+    return "needed" if is_required else "none"
+
+
+def _describe_launch_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
+    """Describe a user who came from an EHR: no permissions, and nothing about their password or MFA (rule 123)."""
     return SignedIn(
         holder="account",
         id=account.account_id,
@@ -68,10 +83,10 @@ def _launched(context: Context, account: Account, seconds_left: int) -> SignedIn
     )
 
 
-async def _rights(context: Context, account: Account, role: Role) -> tuple[Right, ...]:
+async def _list_permissions(context: Context, account: Account, role: Role) -> tuple[Right, ...]:
     may_administer = await is_administrator(context, account.email)
     prescribes = role.delegates or role.has_dea_number
-    has: dict[Right, bool] = {
+    permissions: dict[Right, bool] = {
         "tickets": True,
         "pharmacy": await reports_for_pharmacy(context, account.email),
         "search": role.history in ("treating", "animals"),
@@ -83,10 +98,10 @@ async def _rights(context: Context, account: Account, role: Role) -> tuple[Right
         "support": may_administer or is_named(account.email, context.programme.support_staff),
         "administer": may_administer,
     }
-    return tuple(right for right, is_held in has.items() if is_held)
+    return tuple(right for right, is_granted in permissions.items() if is_granted)
 
 
-async def _applicant(context: Context, session: Session, seconds_left: int) -> SignedIn | None:
+async def _describe_applicant(context: Context, session: Session, seconds_left: int) -> SignedIn | None:
     registration = await applicants.by_address(context.tx, session.address)
     if registration is None or registration.registration_id != session.holder_id:
         return None
@@ -103,8 +118,12 @@ async def _applicant(context: Context, session: Session, seconds_left: int) -> S
     )
 
 
-async def _link_holder(context: Context, address: str, seconds_left: int) -> SignedIn:
-    """Give a pharmacy's reports only to a contact without an account, so that a link skips no factor or revocation."""
+async def _describe_link_user(context: Context, address: str, seconds_left: int) -> SignedIn:
+    """Describe a user who opened a one-time link.
+
+    Only a contact without an account gets access to a pharmacy's submissions, so that a link cannot bypass MFA or a
+    revocation.
+    """
     has_account = await accounts.by_address(context.tx, address) is not None
     may_report = (
         not has_account and not await is_barred(context, address) and await reports_for_pharmacy(context, address)
@@ -119,14 +138,17 @@ async def _link_holder(context: Context, address: str, seconds_left: int) -> Sig
 
 
 async def reports_for_pharmacy(context: Context, address: str) -> bool:
-    """Return whether the address is a pharmacy's contact, or gets the reports of a sender (rule 47)."""
-    named = context.programme.submitters.values()
-    return is_named(address, named) or await sessions.is_pharmacy_contact(context.tx, address)
+    """Return whether the address is a pharmacy's contact, or receives a sender's file status reports (rule 47)."""
+    report_recipients = context.programme.submitters.values()
+    return is_named(address, report_recipients) or await sessions.is_pharmacy_contact(context.tx, address)
 
 
 async def terms_to_accept(context: Context, account: Account) -> terms.Terms | None:
     """Return the terms in force, if the user has not accepted them (rule 26)."""
-    present = await terms.in_force(context.tx, context.today)
-    if present is None or await terms.accepted_at(context.tx, account.account_id, present.version) is not None:
+    current_terms = await terms.in_force(context.tx, context.today)
+    if (
+        current_terms is None
+        or await terms.accepted_at(context.tx, account.account_id, current_terms.version) is not None
+    ):
         return None
-    return present
+    return current_terms

@@ -1,4 +1,4 @@
-"""The states of an account, and the words for reasons and credentials in e-mails (rules 20, 21)."""
+"""The states of an account, and the words for reasons and credentials in emails (rules 20, 21)."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ GROUNDS: Mapping[str, str] = MappingProxyType({
     "not_eligible": "You are no longer eligible for access.",
     "other": "An administrator made this decision.",
 })  # fmt: skip
-"""The text in e-mails for each reason of rule 20."""
+"""The text in emails for each reason of rule 20."""
 
 CREDENTIALS: Mapping[str, str] = MappingProxyType({
     "csp": "controlled-substance registration",
     "dea": "DEA registration",
     "license": "state license",
 })  # fmt: skip
-"""The name of each credential within a sentence of an e-mail."""
+"""The name of each credential within a sentence of an email."""
 
 
 def lapses_on(status: str, expires_on: date | None, reported_on: date) -> date:

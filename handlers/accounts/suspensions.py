@@ -1,4 +1,10 @@
-"""Suspend an account while there is a cause for it, and reinstate it after the last one has ended (rules 20–23)."""
+"""Suspend an account as long as there is a cause, and reinstate it when the last cause has ended (rules 20–23).
+
+A cause is an administrator's decision or an expired credential: the state controlled substance (CSP) registration, the
+DEA registration or the state license. An account is "open" if it is active or suspended. A delegate looks up patients
+on behalf of a supervisor, and can do so only while the supervisor is active. An email's ``occasion`` is its
+deduplication key.
+"""
 
 from __future__ import annotations
 
@@ -14,46 +20,62 @@ from store.accounts.suspensions import Cause, Change
 from store.reviews import additional_dea_numbers
 
 REGISTER = "licensing register"
+"""The actor in an account's history for changes that the licensing system caused."""
 CLOCK = "date"
+"""The actor in an account's history for changes that happen because a date was reached."""
 
 CAUSES: dict[Kind, Cause] = {"csp": "credential:csp", "dea": "credential:dea", "license": "credential:license"}
+"""The suspension cause for each kind of credential."""
 
 
 async def record(
     context: Context, account_id: str, what: str, ground: str, actor: str, reason: str | None = None
 ) -> None:
-    """Store a change in the account's history (rule 20)."""
+    """Add an entry to the account's history (rule 20).
+
+    ``what`` is the type of the change, ``ground`` is a reason code, ``actor`` is who made it, and ``reason`` is free
+    text.
+    """
     await suspensions.record(context.tx, account_id, Change(what, ground, actor, reason, context.now))
 
 
 async def set_state(context: Context, account: Account, state: State) -> None:
-    """Store the state of an account. E-mail the delegates of a supervisor who loses or regains access (rule 23).
+    """Store the state of an account. Email the delegates of a supervisor who loses or regains access (rule 23).
 
     Raises:
         Conflict: another transaction changed the state first.
     """
-    if state == account.state:
+    previous_state = account.state
+    if state == previous_state:
         return
     await accounts.set_state(context.tx, account, state)
     await sessions.end_all_of(context.tx, account.account_id)
     if state in ("revoked", "deactivated"):
         for request in await change_requests.open_of(context.tx, account.account_id):
             await end_request(context, account, request, "withdrawn")
-    if {account.state, state} != {"active", "suspended"}:  # only the numbers of an open account count as one
-        await additional_dea_numbers.recount(
-            context.tx, await additional_dea_numbers.of_account(context.tx, account.account_id)
-        )
+
+    stays_open = {previous_state, state} == {"active", "suspended"}
+    if not stays_open:
+        # Several DEA numbers count as one prescriber only while the account is open, so its patients must be recalculated.
+        additional_numbers = await additional_dea_numbers.of_account(context.tx, account.account_id)
+        await additional_dea_numbers.recount(context.tx, additional_numbers)
         await prescriber_numbers.rematch_account(context.tx, account.account_id)
-    if "active" not in (account.state, state) or not context.programme.roles.named(account.role).delegates:
-        return
-    occasion = f"{account.account_id}:{context.occasion}"
-    async for page in delegates.active_delegates(context.tx, account.account_id):
+
+    has_access_changed = "active" in (previous_state, state)
+    if has_access_changed and context.programme.roles.named(account.role).delegates:
+        await _notify_delegates(context, account, has_access=state == "active")
+
+
+async def _notify_delegates(context: Context, supervisor: Account, *, has_access: bool) -> None:
+    """Tell a supervisor's delegates that their access through this supervisor is paused or restored."""
+    occasion = f"{supervisor.account_id}:{context.occasion}"
+    async for page in delegates.active_delegates(context.tx, supervisor.account_id):
         for delegate in page:
-            facts = {"name": delegate.name, "supervisor_name": account.name}
-            if state == "active":
-                context.notify("delegate.access_resumed", delegate.email, facts, occasion=occasion)
+            template_vars = {"name": delegate.name, "supervisor_name": supervisor.name}
+            if has_access:
+                context.notify("delegate.access_resumed", delegate.email, template_vars, occasion=occasion)
             else:
-                context.notify("delegate.access_rests", delegate.email, facts, occasion=occasion)
+                context.notify("delegate.access_rests", delegate.email, template_vars, occasion=occasion)
 
 
 async def end_suspension(context: Context, account: Account, cause: Cause, reason: str, *, actor: str) -> bool:
@@ -70,7 +92,7 @@ async def end_suspension(context: Context, account: Account, cause: Cause, reaso
 
 
 async def reinstate(context: Context, account: Account, reason: str | None) -> None:
-    """Make an account active again, and e-mail its user."""
+    """Make an account active again, and email its user."""
     await set_state(context, account, "active")
     context.notify(
         "account.reinstated",
@@ -86,24 +108,25 @@ async def apply_credentials(context: Context, held: Iterable[HeldCredential]) ->
 
     Return how many suspensions began or ended. A second run changes nothing.
     """
-    changed = 0
-    for one in held:
-        account = await accounts.get_for_update(context.tx, one.account_id)
+    changed_count = 0
+    for credential in held:
+        account = await accounts.get_for_update(context.tx, credential.account_id)
         if account is None or account.state not in ("active", "suspended"):
             continue
-        if one.kind not in context.programme.roles.named(account.role).credentials:
+        if credential.kind not in context.programme.roles.named(account.role).credentials:
             continue
-        cause = CAUSES[one.kind]
-        if one.lapses_on > context.today:
-            reason = f"We received the renewal of your {CREDENTIALS[one.kind]}."
-            changed += await end_suspension(context, account, cause, reason, actor=REGISTER)
-        elif cause not in await suspensions.causes(context.tx, one.account_id):
-            await _suspend(context, account, one, cause)
-            changed += 1
-    return changed
+        cause = CAUSES[credential.kind]
+        if credential.lapses_on > context.today:
+            reason = f"We received the renewal of your {CREDENTIALS[credential.kind]}."
+            if await end_suspension(context, account, cause, reason, actor=REGISTER):
+                changed_count += 1
+        elif cause not in await suspensions.causes(context.tx, credential.account_id):
+            await _suspend(context, account, credential, cause)
+            changed_count += 1
+    return changed_count
 
 
-async def _suspend(context: Context, account: Account, held: HeldCredential, cause: Cause) -> None:
+async def _suspend(context: Context, account: Account, credential: HeldCredential, cause: Cause) -> None:
     await suspensions.begin(context.tx, account.account_id, cause, until_on=None, now=context.now)
     await record(context, account.account_id, "suspended", cause, REGISTER)
     await set_state(context, account, "suspended")
@@ -112,10 +135,10 @@ async def _suspend(context: Context, account: Account, held: HeldCredential, cau
         account.email,
         {
             "name": account.name,
-            "credential": CREDENTIALS[held.kind],
-            "renewal_page": f"renew_{held.kind}",
-            "lapsed_on": held.lapses_on.isoformat(),
+            "credential": CREDENTIALS[credential.kind],
+            "renewal_page": f"renew_{credential.kind}",
+            "lapsed_on": credential.lapses_on.isoformat(),
         },
-        occasion=f"{account.account_id}:{held.kind}:{context.occasion}",
+        occasion=f"{account.account_id}:{credential.kind}:{context.occasion}",
     )
     context.publish("account.suspended", {"account_id": account.account_id, "cause": cause})

@@ -1,4 +1,9 @@
-"""Daily work on accounts: warnings before something expires, and suspensions that begin or end."""
+"""Daily scheduled jobs ("sweeps") for accounts: send expiration warnings, start and end suspensions, and delete old data.
+
+A job reads one page of rows at a time, outside the write transaction. ``change`` queues a function to run in the next
+write transaction, and ``yield`` lets the scheduler commit. An email's ``occasion`` is its deduplication key, and
+``is_per_address=False`` means that it is not sent again after the user's address changes.
+"""
 
 from __future__ import annotations
 
@@ -21,16 +26,16 @@ from store.operations import sweep_runs
 @daily("00:05")
 async def suspensions_ended(context: Context) -> AsyncIterator[None]:
     """End temporary suspensions whose date has come (rule 20)."""
-    seen = set[str]()
+    queued_ids = set[str]()
     async for page in suspensions.expired(context.tx, context.today):
-        for one in page:
-            if one.account_id not in seen:
-                seen.add(one.account_id)
-                await change(context, partial(_end_what_is_over, account_id=one.account_id))
+        for suspension in page:
+            if suspension.account_id not in queued_ids:
+                queued_ids.add(suspension.account_id)
+                await change(context, partial(_end_expired_suspensions, account_id=suspension.account_id))
         yield
 
 
-async def _end_what_is_over(context: Context, account_id: str) -> None:
+async def _end_expired_suspensions(context: Context, account_id: str) -> None:
     account = await accounts.get_for_update(context.tx, account_id)
     assert account is not None  # accounts are never deleted
     for cause in await suspensions.expired_causes(context.tx, account_id, context.today):
@@ -40,41 +45,47 @@ async def _end_what_is_over(context: Context, account_id: str) -> None:
 @daily("00:15", catches_up=True)
 async def credential_expiry(context: Context) -> AsyncIterator[None]:
     """Warn of credentials that expire soon. Suspend accounts whose credential has expired (rule 21)."""
-    days = await sweep_runs.days_since_last_run(context.tx, "credential_expiry", context.today)
-    dates = {day + timedelta(days=left) for day in days for left in context.policy.credential_warning_days}
-    for lapses_on in sorted(day for day in dates if day > context.today):
+    # After downtime, the warnings of the missed days are sent as well.
+    days_to_cover = await sweep_runs.days_since_last_run(context.tx, "credential_expiry", context.today)
+    expiry_dates = {
+        day + timedelta(days=days_left) for day in days_to_cover for days_left in context.policy.credential_warning_days
+    }
+    for lapses_on in sorted(day for day in expiry_dates if day > context.today):
         async for holders in credentials.lapsing_on(context.tx, lapses_on):
-            for one in holders:
-                if one.kind in context.programme.roles.named(one.role).credentials:
-                    _warn_of_expiry(context, one, lapses_on)
+            for holder in holders:
+                if holder.kind in context.programme.roles.named(holder.role).credentials:
+                    _warn_of_expiry(context, holder, lapses_on)
             yield
     # This also finds credentials that expired during a downtime, or before the account was opened.
     async for lapsed in credentials.lapsed_without_suspension(context.tx, context.today):
-        for held in lapsed:
-            await change(context, partial(_suspend_unless_renewed, lapsed=held))
+        for credential in lapsed:
+            await change(context, partial(_suspend_unless_renewed, lapsed=credential))
         yield
 
 
 async def _suspend_unless_renewed(context: Context, lapsed: HeldCredential) -> None:
     await accounts.get_for_update(context.tx, lapsed.account_id)  # first, because a renewal takes this lock too
-    held = await credentials.of_account(context.tx, lapsed.account_id)
-    await apply_credentials(
-        context, [one for one in held if one.kind == lapsed.kind and one.lapses_on <= context.today]
-    )
+    current_credentials = await credentials.of_account(context.tx, lapsed.account_id)
+    still_lapsed = [
+        credential
+        for credential in current_credentials
+        if credential.kind == lapsed.kind and credential.lapses_on <= context.today
+    ]
+    await apply_credentials(context, still_lapsed)
 
 
-def _warn_of_expiry(context: Context, one: CredentialHolder, lapses_on: date) -> None:
+def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date) -> None:
     context.notify(
         "credential.expiring",
-        one.email,
+        holder.email,
         {
-            "name": one.name,
-            "credential": CREDENTIALS[one.kind],
-            "renewal_page": f"renew_{one.kind}",
+            "name": holder.name,
+            "credential": CREDENTIALS[holder.kind],
+            "renewal_page": f"renew_{holder.kind}",
             "expires_on": lapses_on.isoformat(),
             "days_left": (lapses_on - context.today).days,
         },
-        occasion=f"{one.account_id}:{one.kind}:{context.occasion}",
+        occasion=f"{holder.account_id}:{holder.kind}:{context.occasion}",
         is_per_address=False,
         due_at=context.reminders_due_at,
     )
@@ -86,22 +97,24 @@ async def delegate_roster(context: Context) -> AsyncIterator[None]:
     policy = context.policy
     before = policy.day_begins(context.today - timedelta(days=policy.roster_days - 1))
     async for page in delegates.rosters_unconfirmed(context.tx, before=before):
-        for one in page:
-            _ask_to_confirm(context, one)
+        for roster in page:
+            _ask_to_confirm(context, roster)
         yield
 
 
-def _ask_to_confirm(context: Context, one: Roster) -> None:
-    today, policy = context.today, context.policy
-    first_on = policy.local_date(one.since) + timedelta(days=policy.roster_days)
-    every = timedelta(days=policy.roster_reminder_days)
-    # The occasion has the day of the last reminder that is due. So a missed one is sent later, and none is sent twice.
-    due_on = first_on + (today - first_on) // every * every
+def _ask_to_confirm(context: Context, roster: Roster) -> None:
+    today = context.today
+    policy = context.policy
+    first_reminder_on = policy.local_date(roster.since) + timedelta(days=policy.roster_days)
+    interval = timedelta(days=policy.roster_reminder_days)
+    # The deduplication key has the date of the latest reminder that is due, so a missed one is sent late but never twice.
+    elapsed_intervals = (today - first_reminder_on) // interval
+    due_on = first_reminder_on + elapsed_intervals * interval
     context.notify(
         "delegate.roster_due",
-        one.email,
-        {"name": one.name, "due_on": (due_on + every).isoformat(), "delegates": one.delegates},
-        occasion=f"{one.supervisor_id}:{due_on.isoformat()}",
+        roster.email,
+        {"name": roster.name, "due_on": (due_on + interval).isoformat(), "delegates": roster.delegates},
+        occasion=f"{roster.supervisor_id}:{due_on.isoformat()}",
         is_per_address=False,
         due_at=context.reminders_due_at,
     )
@@ -111,19 +124,22 @@ def _ask_to_confirm(context: Context, one: Roster) -> None:
 async def password_expiry(context: Context) -> AsyncIterator[None]:
     """Warn every day of passwords that expire soon, and write once when a password has expired (rules 33, 35)."""
     today = context.today
-    first, last = today + timedelta(days=1), today + timedelta(days=context.policy.password_warning_days)
-    async for page in accounts.passwords_expiring(context.tx, expires_from=first, expires_to=last):
-        for one in page:
-            warn_of_expiring_password(context, one.account_id, one.email, one.name, one.expires_on)
+    tomorrow = today + timedelta(days=1)
+    warning_horizon = today + timedelta(days=context.policy.password_warning_days)
+    async for page in accounts.passwords_expiring(context.tx, expires_from=tomorrow, expires_to=warning_horizon):
+        for user in page:
+            warn_of_expiring_password(context, user.account_id, user.email, user.name, user.expires_on)
         yield
-    # The occasion has the date of expiry, so the e-mail is sent once, also after a downtime of up to 30 days.
+    # The deduplication key has the expiration date, so the email is sent once, even after a downtime of up to 30 days.
     since = today - timedelta(days=30)
     async for page in accounts.passwords_expiring(context.tx, expires_from=since, expires_to=today):
-        for one in page:
-            expired_on = one.expires_on.isoformat()
-            facts = {"name": one.name, "expired_on": expired_on}
-            occasion = f"{one.account_id}:{expired_on}"
-            context.notify("account.password_expired", one.email, facts, occasion=occasion, is_per_address=False)
+        for user in page:
+            expired_on = user.expires_on.isoformat()
+            template_vars = {"name": user.name, "expired_on": expired_on}
+            occasion = f"{user.account_id}:{expired_on}"
+            context.notify(
+                "account.password_expired", user.email, template_vars, occasion=occasion, is_per_address=False
+            )
         yield
 
 
@@ -134,30 +150,32 @@ async def factor_seeds(context: Context) -> AsyncIterator[None]:
         yield
 
 
-_PAGE = 500
-_KEPT = timedelta(days=7)  # for questions about last week
+_DELETE_BATCH_SIZE = 500
+_RETENTION = timedelta(days=7)  # for questions about last week
 
 
 async def _old_failures(context: Context) -> int:
     """Delete failed logins after a week (rule 37)."""
     # Each lock lasts twice as long as the last one. So locks are kept for as long as a password is valid.
     locked_before = context.now - timedelta(days=context.policy.password_days)
-    return await logins.forget_before(context.tx, context.now - _KEPT, locked_before=locked_before, page=_PAGE)
+    return await logins.forget_before(
+        context.tx, context.now - _RETENTION, locked_before=locked_before, page=_DELETE_BATCH_SIZE
+    )
 
 
 async def _old_links(context: Context) -> int:
     """Delete links for a new password after a week (rule 36)."""
-    return await reset_links.forget_before(context.tx, context.now - _KEPT, page=_PAGE)
+    return await reset_links.forget_before(context.tx, context.now - _RETENTION, page=_DELETE_BATCH_SIZE)
 
 
 async def _old_entry_links(context: Context) -> int:
     """Delete one-time links after a week (rule 121)."""
-    return await entry_links.forget_before(context.tx, context.now - _KEPT, page=_PAGE)
+    return await entry_links.forget_before(context.tx, context.now - _RETENTION, page=_DELETE_BATCH_SIZE)
 
 
 async def _old_sessions(context: Context) -> int:
     """Delete sessions whose time is over (rule 120)."""
-    return await sessions.forget_before(context.tx, context.now, page=_PAGE)
+    return await sessions.forget_before(context.tx, context.now, page=_DELETE_BATCH_SIZE)
 
 
 LOGIN_TRACES = ChoreSweep("login_traces", time(3, 40), (_old_failures, _old_links, _old_entry_links, _old_sessions))

@@ -1,4 +1,9 @@
-"""Change the approved form of an account, which all searches for numbers read (rule 125)."""
+"""Change the approved registration form of an account (rule 125).
+
+An account has the same ID as the registration that it began as. That registration's form (``applicant``) remains the
+record of the user's name and numbers, and all lookups by number read it. A credential is a state controlled substance
+(CSP) registration, a DEA registration or a state license.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +26,7 @@ from store.registration import registrations
 from store.registration.registrations import Registration
 
 NUMBER_FIELDS: Final[Mapping[Kind, str]] = {"csp": "csp_number", "dea": "dea_number", "license": "license_number"}
+"""The form field that holds the number of each kind of credential."""
 LABELS: Final = {
     "first_name": "First name",
     "last_name": "Last name",
@@ -31,7 +37,7 @@ LABELS: Final = {
     "npi": "NPI",
     "csp_number": "CSP number",
 }
-"""The values of a form that stay with the person, and whose changes the account's history keeps."""
+"""The form fields that identify the person, with their labels. The account's history records changes to them."""
 
 
 async def approved_registration(context: Context, account: Account) -> Registration:
@@ -42,7 +48,7 @@ async def approved_registration(context: Context, account: Account) -> Registrat
 
 
 def with_only(registration: Registration, values: Mapping[str, str | None]) -> Registration:
-    """Return a registration of the same person with only these values, so that a fault in others is no obstacle."""
+    """Return a copy of a registration with only the name, the birth date and these values, so that others cannot fail a check."""
     person = registration.applicant.model_dump(include={"first_name", "last_name", "date_of_birth"})
     return replace(registration, applicant=Applicant.model_construct(**person | dict(values)))
 
@@ -50,34 +56,45 @@ def with_only(registration: Registration, values: Mapping[str, str | None]) -> R
 async def accepted_values(
     context: Context, registration: Registration, values: Mapping[str, str], removed: Collection[str] = ()
 ) -> dict[str, str]:
-    """Return single values of a form as they are stored. Refuse them as on a registration, and a required one's removal."""
+    """Validate individual form values as on a new registration, and return them normalized. Refuse to remove a required one."""
     role = context.programme.roles.named(registration.role)
+    # Only the removed fields are checked for being required.
     role = role.model_copy(update={"fields": tuple(name for name in role.fields if name in removed)})
     form = with_only(registration, {**values, "date_of_birth": None}).applicant
     try:
         form = await accepted_form(context, form, role, own_id=registration.registration_id)
     except Refuse as refusal:
-        faults = tuple(FieldFault(f.field.removeprefix("applicant."), f.code, f.text) for f in refusal.faults)
-        raise replace(refusal, field=faults[0].field, faults=faults) from None
+        errors = tuple(
+            FieldFault(error.field.removeprefix("applicant."), error.code, error.text) for error in refusal.faults
+        )
+        raise replace(refusal, field=errors[0].field, faults=errors) from None
     return {name: getattr(form, name) for name in values}
 
 
 def differences(old: Mapping[str, object], new: Mapping[str, object]) -> list[str]:
-    """Return a line for each name or number that has another value now."""
-    return [
-        f"{label}: {new[name] or 'removed'}" + (f" (was {old[name]})" if old[name] else "")
-        for name, label in LABELS.items()
-        if old[name] != new[name]
-    ]
+    """Return a line for each name or number that has changed, such as ``NPI: removed (was 1234567893)``."""
+    lines = []
+    for name, label in LABELS.items():
+        if old[name] == new[name]:
+            continue
+        line = f"{label}: {new[name] or 'removed'}"
+        if old[name]:
+            line += f" (was {old[name]})"
+        lines.append(line)
+    return lines
 
 
 async def review_credentials(context: Context, account_id: str, changed: Collection[Kind], *, by: str) -> None:
-    """Suspend or reinstate an account after a change of its role, or of the numbers of these credentials (rule 21)."""
+    """Suspend or reinstate an account after its role, or the numbers of the ``changed`` credentials, have changed (rule 21)."""
     account = await held_account(context, account_id)
-    held = await credentials.of_account(context.tx, account_id)
-    await apply_credentials(context, held)
-    needed = context.programme.roles.named(account.role).credentials
+    reported_credentials = await credentials.of_account(context.tx, account_id)
+    await apply_credentials(context, reported_credentials)
+    required_kinds = context.programme.roles.named(account.role).credentials
+    reported_kinds = {credential.kind for credential in reported_credentials}
     for kind, cause in CAUSES.items():
-        if kind not in needed or (kind in changed and all(known.kind != kind for known in held)):
+        # A new number for which the licensing system has reported no status counts as valid.
+        has_unreported_number = kind in changed and kind not in reported_kinds
+        if kind not in required_kinds or has_unreported_number:
             reason = f"Your access no longer depends on the {CREDENTIALS[kind]} that has ended."
-            await end_suspension(context, await held_account(context, account_id), cause, reason, actor=by)
+            account = await held_account(context, account_id)  # its state may have changed above
+            await end_suspension(context, account, cause, reason, actor=by)

@@ -1,4 +1,11 @@
-"""An applicant registers, confirms the address, sends documents and answers questions (rules 1–4, 7, 13)."""
+"""Handle an applicant's steps: register, verify the email address, send documents and answer questions (rules 1–4, 7, 13).
+
+A registration is an application for an account, and its ``applicant`` is the completed form. A delegate, who will look
+up patients on behalf of others, must name supervisors and be approved by one of them.
+
+With ``hides_accounts``, replies must not reveal who has an account (rule 127). All checks against other accounts then
+wait until the address is verified, and until then the registration is "unproven". ``notices`` sends the emails.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +13,6 @@ from collections.abc import Collection
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
-from itertools import chain
 
 from handlers.accounts.delegates import supervisors_of
 from handlers.accounts.entry_links import hash_token
@@ -47,12 +53,13 @@ def hash_password(message: RegistrationSubmitted, context: PrepareContext) -> st
 @handles(RegistrationSubmitted, prepare=hash_password)
 async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     """Store the registration, and ask the applicant to confirm the address (rules 1–3, 13)."""
-    message, registration_id = context.message, context.message.registration_id
+    message = context.message
+    registration_id = context.message.registration_id
     if await registrations.get(context.tx, registration_id) is not None:
         raise Refuse("registration_exists", "A registration of this id exists already.", field="registration_id")
     if not message.hides_accounts:
         await check_address_free(context.tx, message.email, field="email")
-    role, form = await _check_answers(context, message)
+    role, form = await _validate_role_and_form(context, message)
     await check_consent(context, message.consent)
     if message.hides_accounts and await registrations.address_in_use(context.tx, message.email):
         notices.address_in_use(context, message.email)
@@ -63,7 +70,7 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
         context.tx,
         message.model_copy(update={"applicant": form}),
         role=role.name,
-        state=state_of(Facts(), role),
+        state=state_of(Facts(), role),  # no requirement is met yet
         password_hash=context.prepared,
         verification_hash=link.secret_hash,
         verification_ends_at=context.now + timedelta(hours=context.policy.verification_hours),
@@ -74,34 +81,43 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
         await delegates.ask(context.tx, registration_id, supervisor.account_id, now=context.now)
     notices.received(context, role, link)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
+    # ``brings`` wakes the messages about this registration that arrived before it existed.
     return Done(brings=(f"registration_id:{registration_id}",))
 
 
 @handles(RegistrationFormChecked, only_reads=True)
 async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
-    """Refuse a form as its submission would be refused, with the faults of all its parts (rules 2, 3, 7)."""
-    message, refused = context.message, list[Refuse]()
+    """Validate a form without storing it. A refusal has the errors of all its parts (rules 2, 3, 7)."""
+    message = context.message
+    refusals = list[Refuse]()
     if message.hides_accounts:
-        await _check_answers(context, message)
+        await _validate_role_and_form(context, message)
         return DONE
     for check in (
         partial(check_address_free, context.tx, message.email, field="email"),
-        partial(_check_answers, context, message),
+        partial(_validate_role_and_form, context, message),
         partial(supervisors_of, context, message.supervisors),
     ):
         try:
             await check()
         except Refuse as refusal:
-            refused.append(refusal)
-    if len(refused) > 1:
-        faults = [one.faults or (FieldFault(one.field or "", one.code, one.text),) for one in refused]
-        raise replace(refused[0], faults=tuple(chain(*faults)))
-    if refused:
-        raise refused[0]
+            refusals.append(refusal)
+    if len(refusals) > 1:
+        raise _combine_refusals(refusals)
+    if refusals:
+        raise refusals[0]
     return DONE
 
 
-async def _check_answers(
+def _combine_refusals(refusals: list[Refuse]) -> Refuse:
+    """Return the first refusal, extended with the field errors of all of them."""
+    errors: list[FieldFault] = []
+    for refusal in refusals:
+        errors += refusal.faults or [FieldFault(refusal.field or "", refusal.code, refusal.text)]
+    return replace(refusals[0], faults=tuple(errors))
+
+
+async def _validate_role_and_form(
     context: AnyContext, message: RegistrationSubmitted | RegistrationFormChecked
 ) -> tuple[Role, Applicant]:
     role = known_role(context, message.role)
@@ -114,7 +130,7 @@ def known_role(context: AnyContext, name: str) -> Role:
     """Return the role that somebody asks for, or refuse the message."""
     role = context.programme.roles.find(name)
     if role is None:
-        names = ", ".join(sorted(one.name for one in context.programme.roles))
+        names = ", ".join(sorted(offered_role.name for offered_role in context.programme.roles))
         raise Refuse("role_unknown", f"There is no such role (rule 3). The roles are: {names}.", field="role")
     return role
 
@@ -123,10 +139,10 @@ def check_named_supervisors(supervisors: Collection[str], role: Role) -> None:
     """Refuse a form that names no supervisor although the role needs one, or the other way around (rule 7)."""
     if role.supervisor and not supervisors:
         raise Refuse("supervisor_missing", "This role names at least one supervisor (rule 7).", field="supervisors")
-    _check_supervisors(supervisors, role)
+    _refuse_unneeded_supervisors(supervisors, role)
 
 
-def _check_supervisors(supervisors: Collection[str], role: Role) -> None:
+def _refuse_unneeded_supervisors(supervisors: Collection[str], role: Role) -> None:
     if supervisors and not role.supervisor:
         raise Refuse("no_supervisors", "This role has no supervisor (rule 7).", field="supervisors")
 
@@ -137,39 +153,46 @@ async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]
     if context.message.must_exist and await registrations.get(context.tx, context.message.registration_id) is None:
         raise Refuse("link_unknown", "No link was sent for this id (rule 13).", field="registration_id")
     registration = await load_for_step(context, "email_verified")
-    if context.prepared != registration.verification_hash:
+    token_hash = context.prepared
+    if token_hash != registration.verification_hash:
         raise Refuse("link_unknown", "The link is not the one that was sent last (rule 13).", field="token")
     if registration.verification_ends_at is None or context.now >= registration.verification_ends_at:
         raise Refuse("link_expired", "The link has expired; a new one can be requested (rule 13).", field="token")
     verified = replace(registration, verified_at=context.now)
-    saved = await (_compare_with_accounts(context, verified) if verified.hides_accounts else save(context, verified))
+    if verified.hides_accounts:
+        saved = await _compare_with_accounts(context, verified)
+    else:
+        saved = await save(context, verified)
     await _ask_supervisors(context, saved)
     context.publish("registration.email_verified", {"registration_id": saved.registration_id})
     return DONE
 
 
 async def _compare_with_accounts(context: AnyContext, registration: Registration) -> Registration:
-    """Make the checks that waited for the address, store the registration, and e-mail what to correct (rule 127)."""
-    tx, registration_id, unknown = context.tx, registration.registration_id, []
+    """Run the checks that waited for the verified address, store the registration, and email what to correct (rule 127)."""
+    tx = context.tx
+    registration_id = registration.registration_id
+    unknown_supervisors = []
     for address in await registrations.named_supervisors(tx, registration_id):
         try:
             supervisor = await check_supervisor(context, address, "supervisors")
         except Refuse:
-            unknown.append(address)
+            unknown_supervisors.append(address)
         else:
             await delegates.ask(tx, registration_id, supervisor.account_id, now=context.now)
     question = ""
-    if used := await numbers_in_use(context, registration.applicant):
+    if conflicting_fields := await numbers_in_use(context, registration.applicant):
+        labels = joined([LABELS[name] for name in conflicting_fields])
         question = (
-            f"Another account has the {joined([LABELS[name] for name in used])} on your form. If you mistyped, correct your "
+            f"Another account has the {labels} on your form. If you mistyped, correct your "
             "details. If that account is yours, withdraw this registration and sign in to it. Otherwise, tell us in your answer."
         )
         await registrations.ask(tx, registration_id, question, by="system", now=context.now)
     saved = await save(context, registration)
     if question:
         notices.information_wanted(context, saved, question)
-    if unknown:
-        notices.supervisors_unknown(context, saved, unknown)
+    if unknown_supervisors:
+        notices.supervisors_unknown(context, saved, unknown_supervisors)
     return saved
 
 
@@ -177,12 +200,14 @@ async def _compare_with_accounts(context: AnyContext, registration: Registration
 async def send_new_link(context: HandlerContext[RegistrationVerificationRequested]) -> Done:
     """Send a new link to verify the address. The earlier one no longer works (rule 13)."""
     registration = await load_for_step(context, "verification_requested")
-    life = timedelta(hours=context.policy.verification_hours)
+    lifetime = timedelta(hours=context.policy.verification_hours)
     pause = timedelta(minutes=context.policy.verification_pause_minutes)
-    if registration.verification_ends_at is not None and context.now < registration.verification_ends_at - life + pause:
-        raise Refuse("too_soon", "A link was sent a moment ago.", field="registration_id")
+    if registration.verification_ends_at is not None:
+        last_sent_at = registration.verification_ends_at - lifetime
+        if context.now < last_sent_at + pause:
+            raise Refuse("too_soon", "A link was sent a moment ago.", field="registration_id")
     link = new_link(context.programme.vault, "/verify", registration.registration_id)
-    changed = replace(registration, verification_hash=link.secret_hash, verification_ends_at=context.now + life)
+    changed = replace(registration, verification_hash=link.secret_hash, verification_ends_at=context.now + lifetime)
     notices.verification(context, await save(context, changed), link)
     return DONE
 
@@ -211,30 +236,42 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
 async def store_information(context: HandlerContext[RegistrationInformationSupplied]) -> Done:
     """Store an answer, a corrected form or more supervisors (rules 6, 7)."""
     message = context.message
-    step = "answered" if message.answer else "form_corrected" if message.applicant else "supervisors_named"
+    step = _classify_information(message)
     registration = await load_for_step(context, step)
-    role, form = role_of(context, registration), registration.applicant
+    role = role_of(context, registration)
+    form = registration.applicant
     if message.applicant is not None:
         form = await accepted_form(context, message.applicant, role, hides_accounts=registration.is_unproven)
-    _check_supervisors(message.supervisors, role)
+    _refuse_unneeded_supervisors(message.supervisors, role)
     if message.supervisors and registration.is_unproven:
         raise Refuse("not_ready", "Confirm your e-mail address first (rule 127).", field="supervisors")
     supervisors = await supervisors_of(context, message.supervisors)
     was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
-    if not was_asked and _identity(form) != _identity(registration.applicant):
+    if not was_asked and _identity_values(form) != _identity_values(registration.applicant):
+        # The applicant changed their identity unprompted, so the documents must be reviewed again.
         await documents.judge_again(context.tx, registration.registration_id)
     if step != "supervisors_named":
         await registrations.answer(context.tx, registration.registration_id, message.answer, now=context.now)
-    links = await delegates.links(context.tx, registration.registration_id)
+    earlier_links = await delegates.links(context.tx, registration.registration_id)
     for supervisor in supervisors:
         await delegates.ask(context.tx, registration.registration_id, supervisor.account_id, now=context.now)
     saved = await save(context, replace(registration, applicant=form))
-    await _ask_supervisors(context, saved, already_asked={link.supervisor_id for link in links if link.is_open})
+    already_asked = {link.supervisor_id for link in earlier_links if link.is_open}
+    await _ask_supervisors(context, saved, already_asked=already_asked)
     context.publish("registration.information_supplied", {"registration_id": registration.registration_id})
     return DONE
 
 
-def _identity(form: Applicant) -> tuple[object, ...]:
+def _classify_information(message: RegistrationInformationSupplied) -> str:
+    """Return the step of the registration's state machine that the message stands for."""
+    if message.answer:
+        return "answered"
+    if message.applicant:
+        return "form_corrected"
+    return "supervisors_named"
+
+
+def _identity_values(form: Applicant) -> tuple[object, ...]:
     """Return the values that the identity documents prove (rule 4)."""
     return form.first_name, form.last_name, form.date_of_birth
 
@@ -251,9 +288,9 @@ async def withdraw(context: HandlerContext[RegistrationWithdrawn]) -> Done:
 async def _ask_supervisors(
     context: AnyContext, registration: Registration, *, already_asked: Collection[str] = ()
 ) -> None:
-    """E-mail the supervisors who must still decide. Wait with it until the address is verified (rule 13)."""
+    """Email the supervisors who must still decide. Wait with it until the address is verified (rule 13)."""
     if registration.verified_at is None:
         return
     links = await delegates.links(context.tx, registration.registration_id)
-    new = [link for link in links if link.state == "asked" and link.supervisor_id not in already_asked]
-    notices.supervisors_asked(context, registration, new)
+    new_links = [link for link in links if link.state == "asked" and link.supervisor_id not in already_asked]
+    notices.supervisors_asked(context, registration, new_links)

@@ -1,4 +1,10 @@
-"""Supervisors and administrators decide on a registration and its documents (rules 4, 6, 7)."""
+"""Handle the decisions of supervisors and administrators on a registration and its documents (rules 4, 6, 7).
+
+A registration is an application for an account, and its ``applicant`` is the completed form. Approval opens an account
+with the same ID. A delegate has a link to each supervisor they named, and the link is open while it is requested or
+approved. ``has_new_request`` says that the applicant was just asked for something, which restarts the time until the
+registration expires. ``notices`` sends the emails.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +30,9 @@ from store.registration.registrations import Registration
 
 @handles(ApprovalSupervisorDecided)
 async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided]) -> Done:
-    """Store a supervisor's decision. One approval is enough. E-mail the applicant if no supervisor is left (rule 7)."""
-    message, registration_id = context.message, context.message.registration_id
+    """Store a supervisor's decision. One approval is enough. Email the applicant if no supervisor is left (rule 7)."""
+    message = context.message
+    registration_id = context.message.registration_id
     registration = await load_for_step(context, "supervisor_decided")
     supervisor = await check_supervisor(context, message.supervisor, "supervisor")
     ids = registration_id, supervisor.account_id
@@ -49,7 +56,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
 
 @handles(ApprovalDocumentJudged)
 async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Done:
-    """Accept a document, or e-mail the applicant what is wrong with it (rules 4, 14)."""
+    """Accept a document, or email the applicant what is wrong with it (rules 4, 14)."""
     message = context.message
     registration = await load_for_step(context, "document_judged")
     if not await documents.judge(context.tx, message, now=context.now):
@@ -57,6 +64,7 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
     if registration.state != "approved":
         await save(context, registration, has_new_request=message.verdict == "deficient")
     elif message.verdict == "deficient":
+        # An approved user sends documents only for a requested change of role.
         await tell_what_is_missing(context, registration.registration_id)
     context.publish(
         "approval.document_judged",
@@ -76,14 +84,17 @@ async def decide_as_administrator(context: HandlerContext[ApprovalAdministratorD
         case "reject":
             return await _reject(context, registration, message.reason or "")
         case "want_information":
-            return await _ask(context, registration, message.question or "")
+            return await _ask_question(context, registration, message.question or "")
 
 
 async def _approve(context: HandlerContext[ApprovalAdministratorDecided], registration: Registration) -> Done:
-    account_id, today = registration.registration_id, context.today
+    """Check that all requirements are met, open the account, and email the applicant."""
+    account_id = registration.registration_id
+    today = context.today
     message = context.message
     if message.form_version not in (None, version_of(registration.applicant)):
         raise Refuse("form_changed", "The applicant has corrected the form since you read it.", field="form_version")
+    # ``agency_confirmed`` names the law enforcement agency that lists the applicant, if the form has another name for it.
     if message.agency_confirmed and role_of(context, registration).agency_list:
         form = registration.applicant.model_copy(update={"agency_name": message.agency_confirmed})
         registration = replace(registration, applicant=form)
@@ -91,21 +102,22 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     await check_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
     if message.agency_confirmed:
         registration = await save(context, registration)
-    if message.numbers_confirmed:
+    if message.numbers_confirmed:  # the administrator vouches for numbers that someone else's closed account once had
         await numbers.confirm(context.tx, account_id, by=message.administrator)
     await close(context, registration, "approved", by=context.message.administrator, reason=context.message.reason)
     await accounts.open_account(
         context.tx, registration, set_on=today, expires_on=expires_on(today, context.policy), now=context.now
     )
+
     links = await delegates.links(context.tx, account_id)
     is_limited = not await has_full_access(context.tx, account_id, role_of(context, registration))
-    supervisors = [link.name for link in links if link.state == "approved"]
-    notices.approved(context, registration, supervisors, is_limited=is_limited)
+    supervisor_names = [link.name for link in links if link.state == "approved"]
+    notices.approved(context, registration, supervisor_names, is_limited=is_limited)
     access = "limited" if is_limited else "full"
     context.publish("account.approved", {"account_id": account_id, "role": registration.role, "access": access})
     # A credential may have expired while the registration waited. Then the account is suspended at once (rule 21).
     await apply_credentials(context, await credentials.of_account(context.tx, account_id))
-    return Done(brings=(f"account_id:{account_id}",))
+    return Done(brings=(f"account_id:{account_id}",))  # wakes the messages that wait for this account
 
 
 async def _reject(
@@ -117,7 +129,7 @@ async def _reject(
     return DONE
 
 
-async def _ask(
+async def _ask_question(
     context: HandlerContext[ApprovalAdministratorDecided], registration: Registration, question: str
 ) -> Done:
     await registrations.ask(

@@ -1,4 +1,12 @@
-"""An administrator decides on a new role, a further DEA number, a new address or a correction of numbers (rule 125)."""
+"""Handle an administrator's decision on a request to change an account (rule 125).
+
+A request's ``what`` is its type: ``role`` (with a new registration ``form``), ``dea_number`` (an additional one),
+``address`` (a new email address) or ``numbers`` (a ``correction``). ``value`` is the requested value. Users make the
+first two types. The other two have an administrator in ``started_by``, and need the approval of a second one.
+
+``numbers_confirmed`` means that the administrator vouches for an NPI or DEA number that someone else's closed account
+once had.
+"""
 
 from __future__ import annotations
 
@@ -31,12 +39,12 @@ from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
 from store.registration import registrations
 
-_Deciding = HandlerContext[AccountChangeDecided]
+_DecisionContext = HandlerContext[AccountChangeDecided]
 
 
 @handles(AccountChangeDecided)
-async def decide_change(context: _Deciding) -> Done:
-    """Approve or reject a request, note it in the account's history, and e-mail the user."""
+async def decide_change(context: _DecisionContext) -> Done:
+    """Approve or reject a request, note it in the account's history, and email the user."""
     message = context.message
     account, request = await named_request(context)
     if message.decision == "reject":
@@ -44,44 +52,46 @@ async def decide_change(context: _Deciding) -> Done:
         return DONE
     await _check_ready(context, account, request)
     await end_request(context, account, request, "approved")
-    details = await _apply(context, account, request)
-    text = "\n".join(filter(None, (describe(request), *details, message.reason)))
+    details = await _apply_change(context, account, request)
+    history_lines = filter(None, (describe(request), *details, message.reason))
+    text = "\n".join(history_lines)
     await record(context, account.account_id, "change_approved", "administrator", message.administrator, text)
-    await _tell(context, account, request, message.reason, is_approved=True)
+    await _notify_user(context, account, request, message.reason, is_approved=True)
     for other in await change_requests.open_of(context.tx, account.account_id):
-        if reason := _why_outdated(context, other, approved=request):
+        if reason := _explain_if_outdated(context, other, approved=request):
             await _reject(context, account, other, reason)
-    if request.started_by is None:
-        await review_credentials(context, account.account_id, (), by=message.administrator)
+    if request.started_by is None:  # a new role or DEA number can start or end a suspension
+        await review_credentials(context, account.account_id, changed=(), by=message.administrator)
     return DONE
 
 
-async def _reject(context: _Deciding, account: Account, request: ChangeRequest, reason: str | None) -> None:
+async def _reject(context: _DecisionContext, account: Account, request: ChangeRequest, reason: str | None) -> None:
     await end_request(context, account, request, "rejected")
     text = f"{describe(request)}\n{reason}"
     await record(context, account.account_id, "change_rejected", "administrator", context.message.administrator, text)
-    await _tell(context, account, request, reason, is_approved=False)
+    await _notify_user(context, account, request, reason, is_approved=False)
 
 
-def _why_outdated(context: _Deciding, request: ChangeRequest, *, approved: ChangeRequest) -> str | None:
-    """Return why an open request cannot be approved after another one, for the user."""
+def _explain_if_outdated(context: _DecisionContext, request: ChangeRequest, *, approved: ChangeRequest) -> str | None:
+    """Return why the approval of another request has made this one impossible, in words for the user. None if it has not."""
     if approved.correction and request.form and would_undo(request.form, approved.correction):
         return "We corrected your numbers, and this request has other ones. Please check them, and ask again."
     if approved.what == "role" and request.what == "dea_number":
-        return (
-            None if context.programme.roles.named(approved.value).has_dea_number else "Your new role has no DEA number."
-        )
+        new_role = context.programme.roles.named(approved.value)
+        if not new_role.has_dea_number:
+            return "Your new role has no DEA number."
     return None
 
 
-async def _check_ready(context: _Deciding, account: Account, request: ChangeRequest) -> None:
+async def _check_ready(context: _DecisionContext, account: Account, request: ChangeRequest) -> None:
+    """Refuse the approval if a requirement is unmet, a number is someone else's, or a second administrator is needed."""
     message = context.message
-    if found := await requirements(context, account, request):
-        text = "The request still lacks: " + "; ".join(need.text for need in found) + "."
-        raise Refuse("not_ready", text, field=found[0].field, faults=tuple(need.fault for need in found))
+    if unmet := await requirements(context, account, request):
+        text = "The request still lacks: " + "; ".join(requirement.text for requirement in unmet) + "."
+        raise Refuse("not_ready", text, field=unmet[0].field, faults=tuple(requirement.fault for requirement in unmet))
     if request.started_by is None:
-        asked = await as_registration(context, account, request)
-        await check_numbers(context, asked, are_confirmed=bool(message.numbers_confirmed))
+        registration = await as_registration(context, account, request)
+        await check_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
         return
     if not await are_independent(context, request.started_by, message.administrator):
         text = (
@@ -98,8 +108,8 @@ async def _check_ready(context: _Deciding, account: Account, request: ChangeRequ
         await check_for_another(context, account, request.value, message.administrator)
 
 
-async def _apply(context: _Deciding, account: Account, request: ChangeRequest) -> list[str]:
-    """Make the change. Return lines for the history with what it replaced."""
+async def _apply_change(context: _DecisionContext, account: Account, request: ChangeRequest) -> list[str]:
+    """Make the change. Return lines for the account's history that say what was replaced."""
     if request.what == "address":
         await reset_links.insert_address_change(context.tx, link_of(request), context.now)
         await move_account(context, account, link_of(request))
@@ -110,12 +120,12 @@ async def _apply(context: _Deciding, account: Account, request: ChangeRequest) -
         await apply_correction(context, account, request.correction)
         return []
     if request.form is None:
-        await _add_number(context, request, request.value)
+        await _add_dea_number_from_request(context, request, request.value)
         return []
     return await _change_role(context, account, request, request.form)
 
 
-async def _add_number(context: _Deciding, request: ChangeRequest, number: str) -> None:
+async def _add_dea_number_from_request(context: _DecisionContext, request: ChangeRequest, number: str) -> None:
     """Add a DEA number. It replaces the main one only if that has lapsed and is older than the request (rule 21)."""
     await add_dea_number(context.tx, request.account_id, number, field="dea_number")
     is_main_number_newer = "dea" in await find_reassigned_credentials(context, request)
@@ -124,7 +134,9 @@ async def _add_number(context: _Deciding, request: ChangeRequest, number: str) -
         await recount_prescriber(context.tx, request.account_id)
 
 
-async def _change_role(context: _Deciding, account: Account, request: ChangeRequest, requested: Applicant) -> list[str]:
+async def _change_role(
+    context: _DecisionContext, account: Account, request: ChangeRequest, requested: Applicant
+) -> list[str]:
     """Give the account the role and its form, except for newer data. Return lines for the account's history."""
     role = context.programme.roles.named(request.value)
     registration = await approved_registration(context, account)
@@ -134,13 +146,14 @@ async def _change_role(context: _Deciding, account: Account, request: ChangeRequ
     form = _merge_forms(requested, approved)
 
     if requested.dea_number:
-        await _add_number(context, request, requested.dea_number)
-    await credentials.set_numbers(context.tx, account.account_id, requested.model_copy(update={"dea_number": None}))
+        await _add_dea_number_from_request(context, request, requested.dea_number)
+    other_numbers = requested.model_copy(update={"dea_number": None})
+    await credentials.set_numbers(context.tx, account.account_id, other_numbers)
     await registrations.amend(context.tx, replace(registration, role=role.name, applicant=form))
     await recount_prescriber(context.tx, account.account_id)
     await accounts.set_role(context.tx, account.account_id, role.name)
     await _update_profile(context, account, requested, newer_data)
-    await _end_unfit_links(context, account, role)
+    await _end_incompatible_links(context, account, role)
     context.publish("account.role_changed", {"account_id": account.account_id, "role": role.name})
 
     changed_values = differences(approved.model_dump(), form.model_dump())
@@ -160,19 +173,21 @@ def _replace_outdated_numbers(requested: Applicant, approved: Applicant, newer_d
 
 def _merge_forms(requested: Applicant, approved: Applicant) -> Applicant:
     """Return the new approved form. Earlier numbers stay, because the fills under them are still the user's."""
-    kept: dict[str, object] = {}
+    retained_values: dict[str, object] = {}
     for field in (*LABELS, "middle_name", "date_of_birth"):
         if getattr(requested, field) is None:
-            kept[field] = getattr(approved, field)
+            retained_values[field] = getattr(approved, field)
     for field in ("first_name", "last_name", "dea_number"):
         if getattr(approved, field):
-            kept[field] = getattr(approved, field)
+            retained_values[field] = getattr(approved, field)
     institution_form = approved if requested.institution_dea_number is None else requested
-    kept["institution_dea_suffix"] = institution_form.institution_dea_suffix
-    return requested.model_copy(update=kept)
+    retained_values["institution_dea_suffix"] = institution_form.institution_dea_suffix
+    return requested.model_copy(update=retained_values)
 
 
-async def _update_profile(context: _Deciding, account: Account, requested: Applicant, newer_data: NewerData) -> None:
+async def _update_profile(
+    context: _DecisionContext, account: Account, requested: Applicant, newer_data: NewerData
+) -> None:
     values: dict[str, Any] = {
         "facility": requested.employer_name or requested.agency_name,
         "phone": requested.phone,
@@ -184,7 +199,7 @@ async def _update_profile(context: _Deciding, account: Account, requested: Appli
     await accounts.set_profile(context.tx, account, profile)
 
 
-async def _end_unfit_links(context: _Deciding, account: Account, role: Role) -> None:
+async def _end_incompatible_links(context: _DecisionContext, account: Account, role: Role) -> None:
     """End the links to supervisors or delegates that the new role cannot have, and tell the delegates (rule 23)."""
     if not role.is_delegate:
         await delegates.end_all(context.tx, account.account_id, now=context.now)
@@ -197,18 +212,22 @@ async def _end_unfit_links(context: _Deciding, account: Account, role: Role) -> 
     await update_applicants(context, supervised, None)
 
 
-async def _tell(
-    context: _Deciding, account: Account, request: ChangeRequest, reason: str | None, *, is_approved: bool
+async def _notify_user(
+    context: _DecisionContext, account: Account, request: ChangeRequest, reason: str | None, *, is_approved: bool
 ) -> None:
-    if request.what == "numbers":  # the user did not ask for it, and an approved one has its own e-mail
+    """Email the decision to the user. An approved change of address goes to the new address."""
+    if request.what == "numbers":  # the user did not request it, and an approved correction has its own email
         return
-    outcome, address = "rejected", account.email
-    if is_approved:
+    address = account.email
+    if not is_approved:
+        outcome = "rejected"
+    elif request.what == "address":
+        outcome = "moved"
+        address = request.value
+    elif request.what == "role":
+        role = context.programme.roles.named(request.value)
+        outcome = "approved" if await has_full_access(context.tx, account.account_id, role) else "limited"
+    else:
         outcome = "approved"
-        if request.what == "address":
-            outcome, address = "moved", request.value
-        elif request.what == "role":
-            role = context.programme.roles.named(request.value)
-            outcome = "approved" if await has_full_access(context.tx, account.account_id, role) else "limited"
-    facts = {"name": account.name, "change": describe(request), "outcome": outcome, "reason": reason}
-    context.notify("account.change_decided", address, facts, occasion=request.change_id)
+    template_vars = {"name": account.name, "change": describe(request), "outcome": outcome, "reason": reason}
+    context.notify("account.change_decided", address, template_vars, occasion=request.change_id)

@@ -1,4 +1,10 @@
-"""A user asks for a new role or a further DEA number. The checks are those of a registration (rule 125)."""
+"""Handle a user's request for a new role or an additional DEA number (rule 125).
+
+Such a change request needs an administrator's approval, and goes through the same checks as a new registration. Its
+``what`` is its type, and ``value`` is the requested role or number. Administrators can also start requests, for a new
+email address or for a correction of numbers, and are then named in ``started_by``. An ``Applicant`` is a completed
+registration form.
+"""
 
 from __future__ import annotations
 
@@ -42,41 +48,47 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
     """Store the request, ask the supervisors, and tell the user what is missing."""
     message = context.message
     account = await held_account(context, message.account_id)
-    role, present = known_role(context, message.role), context.programme.roles.named(account.role)
-    if role.is_admin or role.authorised or present.is_admin:
+    role = known_role(context, message.role)
+    current_role = context.programme.roles.named(account.role)
+    # ``authorised`` marks a role that needs the program manager's authorization.
+    if role.is_admin or role.authorised or current_role.is_admin:
         text = "An administrator's account needs a registration of its own, and keeps its role (rule 10)."
         raise Refuse("role_not_offered", text, field="role")
-    if role == present:
+    if role == current_role:
         raise Refuse("role_not_offered", "The account has this role already.", field="role")
-    _check_same_person(message.applicant, (await approved_registration(context, account)).applicant)
+    registration = await approved_registration(context, account)
+    _check_same_person(message.applicant, registration.applicant)
     form = await accepted_form(context, message.applicant, role, own_id=account.account_id)
-    links = await delegates.links(context.tx, account.account_id) if role.supervisor and present.is_delegate else ()
-    check_named_supervisors([*message.supervisors, *(link.email for link in links if link.is_open)], role)
+
+    supervisor_addresses = list(message.supervisors)
+    if role.supervisor and current_role.is_delegate:  # a delegate's current supervisors also count for the new role
+        links = await delegates.links(context.tx, account.account_id)
+        supervisor_addresses += [link.email for link in links if link.is_open]
+    check_named_supervisors(supervisor_addresses, role)
     supervisors = await supervisors_of(context, message.supervisors)
     if account in supervisors:
         raise Refuse("not_a_supervisor", "Nobody is their own supervisor (rule 7).", field="supervisors")
-    await _ask(
-        context,
-        account,
-        ChangeRequest(message.change_id, account.account_id, "role", role.name, context.now, form=form),
-    )
+
+    request = ChangeRequest(message.change_id, account.account_id, "role", role.name, context.now, form=form)
+    await _store_request(context, account, request)
     for supervisor in supervisors:
-        if await delegates.ask(context.tx, account.account_id, supervisor.account_id, now=context.now):
-            facts = {"name": supervisor.name, "delegate_name": account.name}
-            context.notify("delegate.link_asked", supervisor.email, facts)
+        is_new_link = await delegates.ask(context.tx, account.account_id, supervisor.account_id, now=context.now)
+        if is_new_link:
+            template_vars = {"name": supervisor.name, "delegate_name": account.name}
+            context.notify("delegate.link_asked", supervisor.email, template_vars)
     await tell_what_is_missing(context, account.account_id)
     return DONE
 
 
 def _check_same_person(form: Applicant, approved: Applicant) -> None:
     """Refuse another name or birth date, because the identity documents prove those of the approved form (rule 4)."""
-    faults = tuple(
+    errors = tuple(
         FieldFault(f"applicant.{name}", "not_valid", "must be as on the approved form")
         for name in ("first_name", "last_name", "date_of_birth")
         if getattr(approved, name) and getattr(form, name) not in (None, getattr(approved, name))
     )
-    if faults:
-        raise Refuse("form_invalid", "The form names another person (rule 4).", faults[0].field, faults)
+    if errors:
+        raise Refuse("form_invalid", "The form names another person (rule 4).", errors[0].field, errors)
 
 
 @handles(AccountDeaNumberRequested)
@@ -87,17 +99,18 @@ async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested])
     if not context.programme.roles.named(account.role).has_dea_number:
         raise Refuse("number_not_needed", "This role has no DEA number. Ask for another role.", field="dea_number")
     registration = await approved_registration(context, account)
-    number = (await accepted_values(context, registration, {"dea_number": message.dea_number}))["dea_number"]
-    own = [*await reviews.numbers_of(context.tx, account.account_id), registration.applicant.institution_dea_number]
-    if plain_number(number) in map(plain_number, filter(None, own)):
+    normalized = await accepted_values(context, registration, {"dea_number": message.dea_number})
+    number = normalized["dea_number"]
+    personal_numbers = await reviews.numbers_of(context.tx, account.account_id)
+    current_numbers = filter(None, [*personal_numbers, registration.applicant.institution_dea_number])
+    if plain_number(number) in map(plain_number, current_numbers):
         raise Refuse("number_not_needed", "The account has this number already.", field="dea_number")
-    await _ask(
-        context, account, ChangeRequest(message.change_id, account.account_id, "dea_number", number, context.now)
-    )
+    request = ChangeRequest(message.change_id, account.account_id, "dea_number", number, context.now)
+    await _store_request(context, account, request)
     return DONE
 
 
-async def _ask(context: Context, account: Account, request: ChangeRequest) -> None:
+async def _store_request(context: Context, account: Account, request: ChangeRequest) -> None:
     await open_request(context, account, request)
     await record(context, account.account_id, "change_asked", "reported", "user", describe(request))
 
@@ -106,7 +119,7 @@ async def _ask(context: Context, account: Account, request: ChangeRequest) -> No
 async def withdraw_change(context: HandlerContext[AccountChangeWithdrawn]) -> Done:
     """End a request at the user's wish."""
     account, request = await named_request(context)
-    if request.what == "numbers":  # or whoever took another person's number could keep it
+    if request.what == "numbers":  # otherwise someone who took another person's number could keep it
         raise Refuse("nothing_asked", "Only administrators end a correction.", field="change_id")
     await end_request(context, account, request, "withdrawn")
     await record(context, account.account_id, "change_withdrawn", "reported", "user", describe(request))
@@ -140,31 +153,41 @@ async def requirements(context: Context, account: Account, request: ChangeReques
     role = context.programme.roles.named(request.value)
     if context.programme.roles.named(account.role).documents:  # they were accepted, perhaps in an earlier system
         role = role.model_copy(update={"documents": False})
-    facts = await facts_of(context.tx, await as_registration(context, account, request))
-    needs = missing(replace(facts, is_verified=True, has_open_question=False, listed_by=()), role)
-    if not facts.listed_by:
-        return needs
-    # Only the approval of a registration can confirm another agency than that on the form.
-    text = f"A new request that names the agency as its list does: {' or '.join(facts.listed_by)}"
-    return tuple(replace(need, text=text) if need.code == "not_listed" else need for need in needs)
+    progress = await facts_of(context.tx, await as_registration(context, account, request))
+    # An existing user's address is already verified, and questions belong to the original registration.
+    unmet = missing(replace(progress, is_verified=True, has_open_question=False, listed_by=()), role)
+    if not progress.listed_by:  # the agencies that list the user, if the form names none of them
+        return unmet
+    # An administrator can confirm a different agency only for a new registration, so the user must correct the request.
+    text = f"A new request that names the agency as its list does: {' or '.join(progress.listed_by)}"
+    return tuple(
+        replace(requirement, text=text) if requirement.code == "not_listed" else requirement for requirement in unmet
+    )
 
 
 async def wanted_of_others(context: Context, account: Account, request: ChangeRequest) -> list[str]:
     """Return what is missing that administrators cannot do themselves."""
-    return [need.text for need in await requirements(context, account, request) if need.state not in WAITS_ON_PROGRAMME]
+    unmet = await requirements(context, account, request)
+    return [requirement.text for requirement in unmet if requirement.state not in WAITS_ON_PROGRAMME]
 
 
 async def may_approve(context: Context, administrator: str, request: ChangeRequest) -> bool:
-    """Return whether a request is neither about this administrator nor waits for a second one (rule 125)."""
+    """Return whether this administrator may approve: the request is not about them, and they are independent of its starter.
+
+    Both conditions come from rule 125.
+    """
     if await is_about(context, administrator, request.account_id, None):
         return False
     return request.started_by is None or await are_independent(context, request.started_by, administrator)
 
 
 async def tell_what_is_missing(context: Context, account_id: str) -> None:
-    """E-mail the user what the request for a new role waits for, if anything."""
+    """Email the user what the request for a new role waits for, if anything."""
     account = await held_account(context, account_id)
     for request in await change_requests.open_of(context.tx, account_id):
-        if request.what == "role" and (wanted := await wanted_of_others(context, account, request)):
-            facts = {"name": account.name, "change": describe(request), "missing": "\n".join(wanted)}
-            context.notify("account.change_incomplete", account.email, facts)
+        if request.what != "role":
+            continue
+        missing_texts = await wanted_of_others(context, account, request)
+        if missing_texts:
+            template_vars = {"name": account.name, "change": describe(request), "missing": "\n".join(missing_texts)}
+            context.notify("account.change_incomplete", account.email, template_vars)

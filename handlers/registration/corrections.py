@@ -1,4 +1,13 @@
-"""An administrator corrects the name or the numbers of an account (rule 125)."""
+"""Let an administrator correct the name or the numbers of an account (rule 125).
+
+The values are stored on the account's approved registration form (``applicant``). The numbers of credentials, such as
+the DEA number, are also stored separately, because the licensing system can replace them. A prescriber has one main DEA
+number and may have additional ones. A name is corrected right away, but numbers need the approval of a second
+administrator.
+
+``numbers_confirmed`` means that the administrator vouches for an NPI or DEA number that someone else's closed account
+once had.
+"""
 
 from __future__ import annotations
 
@@ -37,22 +46,27 @@ from store.registration import registrations
 from store.registration.registrations import Registration
 from store.reviews import additional_dea_numbers
 
+_INSTITUTION_FIELDS: Final = frozenset({"institution_dea_number", "institution_dea_suffix"})
+"""An institution's DEA number identifies a person only together with the suffix."""
 _Values = Mapping[str, str | None]
-_NUMBERS: Final = frozenset(LABELS) - {"first_name", "last_name"}
+_NUMBER_FIELD_NAMES: Final = frozenset(LABELS) - {"first_name", "last_name"}
 
 
 @dataclass(frozen=True, slots=True)
-class _Plan:
+class _CorrectionPlan:
     """What a correction does to an account as it is now."""
 
     registration: Registration
     old: _Values
+    """The current name and numbers, by form field."""
     changed: _Values
+    """The new values of the fields that change. None removes a value."""
     dropped: Sequence[str]
-    """Further DEA numbers."""
+    """The additional DEA numbers to remove."""
     checked: Registration
-    """The new values alone, for the comparison with other people's numbers."""
+    """A registration with only the new values, for the comparison with other people's numbers."""
     lines: Sequence[str]
+    """One line of text for each change."""
 
     @property
     def summary(self) -> str:
@@ -64,20 +78,21 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     """Correct a name at once. Numbers wait for a second administrator, because FHIR and the EHR launch find a user by them."""
     message = context.message
     account = await held_account(context, message.account_id)
-    plan = await _plan(context, account, message)
+    plan = await _plan_correction(context, account, message)
     await check_numbers(context, plan.checked, are_confirmed=bool(message.numbers_confirmed))
     if not plan.lines:
         raise Refuse("nothing_changed", "The account has these values already.")
     text = "\n".join((*plan.lines, message.reason))
-    if not plan.dropped and _NUMBERS.isdisjoint(plan.changed):
+    changes_only_name = not plan.dropped and _NUMBER_FIELD_NAMES.isdisjoint(plan.changed)
+    if changes_only_name:
         await record(context, account.account_id, "corrected", "administrator", message.administrator, text)
         await apply_correction(context, account, message)
         return DONE
     request = ChangeRequest(
         f"correction-{context.seq}",
         account.account_id,
-        "numbers",
-        plan.summary,
+        what="numbers",
+        value=plan.summary,
         asked_at=context.now,
         form=plan.checked.applicant,
         correction=message,
@@ -92,14 +107,14 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
 async def check_correction(context: Context, account: Account, request: ChangeRequest, *, is_confirmed: bool) -> None:
     """Refuse the approval of a correction that is no longer possible, or would do something else than its request says."""
     assert request.correction is not None
-    plan = await _plan(context, account, request.correction)
+    plan = await _plan_correction(context, account, request.correction)
     await check_numbers(context, plan.checked, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed))
     if plan.summary != request.value or await _would_replace_newer_number(context, request, plan):
         text = "The account has changed since this correction was started. Reject it, or start it again (rule 125)."
         raise Refuse("not_ready", text, field="change_id")
 
 
-async def _would_replace_newer_number(context: Context, request: ChangeRequest, plan: _Plan) -> bool:
+async def _would_replace_newer_number(context: Context, request: ChangeRequest, plan: _CorrectionPlan) -> bool:
     """Return whether a correction would replace a number that the licensing system set after it was started."""
     for kind in await find_reassigned_credentials(context, request):
         corrected = plan.changed.get(NUMBER_FIELDS[kind])
@@ -110,92 +125,129 @@ async def _would_replace_newer_number(context: Context, request: ChangeRequest, 
 
 
 async def apply_correction(context: Context, account: Account, message: AccountCorrected) -> None:
-    """Correct the approved form and the account, and e-mail the user the reason."""
-    tx, plan = context.tx, await _plan(context, account, message)
+    """Correct the approved form and the account, and email the user the reason."""
+    tx = context.tx
+    plan = await _plan_correction(context, account, message)
     if message.numbers_confirmed:
         await numbers.confirm(tx, account.account_id, by=message.administrator)
     form = plan.registration.applicant.model_copy(update=plan.changed)
     await registrations.amend(tx, replace(plan.registration, applicant=form))
     if message.first_name or message.last_name:
-        renamed = message.model_dump(include={"account_id", "first_name", "last_name"})
-        await accounts.set_profile(tx, account, AccountProfileChanged(**renamed))
+        name_values = message.model_dump(include={"account_id", "first_name", "last_name"})
+        await accounts.set_profile(tx, account, AccountProfileChanged(**name_values))
     for number in plan.dropped:
         await additional_dea_numbers.remove(tx, account.account_id, number)
-    kinds = {kind: value for kind, name in NUMBER_FIELDS.items() if (value := plan.changed.get(name))}
-    for kind, number in kinds.items():
-        await _hold(tx, account.account_id, kind, number, was=plan.old[NUMBER_FIELDS[kind]])
+    changed_kinds = []
+    for kind, field in NUMBER_FIELDS.items():
+        if new_number := plan.changed.get(field):
+            await _replace_credential_number(tx, account.account_id, kind, new_number, old_number=plan.old[field])
+            changed_kinds.append(kind)
     await recount_prescriber(tx, account.account_id)
     if account.state in ("active", "suspended"):  # the address of a closed account may be another person's by now
-        name, text = (await held_account(context, account.account_id)).name, "\n".join(plan.lines)
-        context.notify("account.corrected", account.email, {"name": name, "changes": text, "reason": message.reason})
-        await review_credentials(context, account.account_id, kinds, by=message.administrator)
+        corrected_account = await held_account(context, account.account_id)
+        template_vars = {"name": corrected_account.name, "changes": "\n".join(plan.lines), "reason": message.reason}
+        context.notify("account.corrected", account.email, template_vars)
+        await review_credentials(context, account.account_id, changed_kinds, by=message.administrator)
     context.publish("account.profile_changed", {"account_id": account.account_id})
 
 
 def would_undo(form: Applicant, message: AccountCorrected) -> bool:
     """Return whether a form has a number that a correction replaces or removes."""
-    right = message.model_dump(include=set(_NUMBERS), exclude_none=True) | dict.fromkeys(message.removed, "")
     if plain_number(form.dea_number or "") in map(plain_number, message.removed_dea_numbers):
         return True
-    return any(plain_number(getattr(form, name) or value) != plain_number(value) for name, value in right.items())
+    correct_values = message.model_dump(include=set(_NUMBER_FIELD_NAMES), exclude_none=True) | dict.fromkeys(
+        message.removed, ""
+    )
+    for name, correct_value in correct_values.items():
+        form_value = getattr(form, name)
+        if form_value and plain_number(form_value) != plain_number(correct_value):
+            return True
+    return False
 
 
-async def _present_values(
+async def _load_current_values(
     tx: Transaction, account: Account, registration: Registration, message: AccountCorrected
 ) -> _Values:
-    """Return the values that a correction replaces: those of the form, or of the account where only that differs."""
+    """Return the values that a correction replaces.
+
+    These are normally the values on the form. But if the form has no number, or already has the corrected value, then
+    the error is in the account itself, and the account's value is returned.
+    """
     values = registration.applicant.model_dump(include=set(LABELS))
     for name in ("first_name", "last_name"):
         if getattr(message, name) == values[name]:
             values[name] = getattr(account, name)
     for kind, name in NUMBER_FIELDS.items():
-        held, given = await credentials.number_of(tx, account.account_id, kind), getattr(message, name)
-        on_form = plain_number(values[name] or "")
-        if held not in (None, on_form) and on_form in ("", plain_number(given or "")):
-            values[name] = held
+        account_number = await credentials.number_of(tx, account.account_id, kind)
+        corrected_number = getattr(message, name)
+        form_number = plain_number(values[name] or "")
+        if account_number not in (None, form_number) and form_number in ("", plain_number(corrected_number or "")):
+            values[name] = account_number
     return values
 
 
-async def _plan(context: Context, account: Account, message: AccountCorrected) -> _Plan:
+async def _plan_correction(context: Context, account: Account, message: AccountCorrected) -> _CorrectionPlan:
     """Return what a correction does. Refuse it if a new value would be refused on a registration."""
     registration = await approved_registration(context, account)
-    old = await _present_values(context.tx, account, registration, message)
-    given = message.model_dump(include=set(LABELS) - set(message.removed), exclude_none=True)
-    given = {name: value for name, value in given.items() if value != old[name]}
-    if "institution_dea_suffix" in given and (institution := old["institution_dea_number"]):
-        given.setdefault("institution_dea_number", institution)  # or the suffix would be read as that of the own number
-    new = {**old, **await accepted_values(context, registration, given, message.removed)}
-    new |= dict.fromkeys(message.removed)
-    pair = {"institution_dea_number", "institution_dea_suffix"}  # they identify a person only together
-    checked = given.keys() | (pair if pair & given.keys() else set())
-    changed = {name: value for name, value in new.items() if value != old[name]}
-    dropped = await _further_numbers(context, message)
-    lines = [*differences(old, new), *(f"Further DEA number: removed (was {number})" for number in dropped)]
+    old_values = await _load_current_values(context.tx, account, registration, message)
+    edits = _collect_edits(message, old_values)
+    normalized_edits = await accepted_values(context, registration, edits, message.removed)
+    new_values = {**old_values, **normalized_edits}
+    new_values |= dict.fromkeys(message.removed)
+    removed_dea_numbers = await _find_additional_numbers_to_remove(context, message)
+
+    lines = differences(old_values, new_values)
+    lines += [f"Further DEA number: removed (was {number})" for number in removed_dea_numbers]
     if message.numbers_confirmed:
         lines.append("Numbers confirmed as this user's")
-    asked = with_only(registration, {name: new[name] for name in checked})
-    return _Plan(registration, old, changed, dropped, asked, lines)
+
+    fields_to_check = set(edits)
+    if fields_to_check & _INSTITUTION_FIELDS:
+        fields_to_check |= _INSTITUTION_FIELDS
+    return _CorrectionPlan(
+        registration=registration,
+        old=old_values,
+        changed={name: value for name, value in new_values.items() if value != old_values[name]},
+        dropped=removed_dea_numbers,
+        checked=with_only(registration, {name: new_values[name] for name in fields_to_check}),
+        lines=lines,
+    )
 
 
-async def _further_numbers(context: Context, message: AccountCorrected) -> list[str]:
-    """Return the further DEA numbers to remove, as records have them."""
-    main = await credentials.number_of(context.tx, message.account_id, "dea")
-    further = {
+def _collect_edits(message: AccountCorrected, old_values: _Values) -> dict[str, str]:
+    """Return the values in the message that differ from the current ones, without the fields that it removes."""
+    supplied = message.model_dump(include=set(LABELS) - set(message.removed), exclude_none=True)
+    edits = {name: value for name, value in supplied.items() if value != old_values[name]}
+    institution_number = old_values["institution_dea_number"]
+    if "institution_dea_suffix" in edits and institution_number:
+        # Without the institution's number, validation would attach the suffix to the user's own DEA number.
+        edits.setdefault("institution_dea_number", institution_number)
+    return edits
+
+
+async def _find_additional_numbers_to_remove(context: Context, message: AccountCorrected) -> list[str]:
+    """Return the additional DEA numbers to remove, in their stored spelling. Refuse the main number and unknown ones."""
+    main_number = await credentials.number_of(context.tx, message.account_id, "dea")
+    stored_by_key = {
         plain_number(number): number
         for number in await additional_dea_numbers.of_account(context.tx, message.account_id)
     }
-    wanted = set(map(plain_number, message.removed_dea_numbers))
-    if main in wanted or wanted - further.keys():
+    keys_to_remove = set(map(plain_number, message.removed_dea_numbers))
+    if main_number in keys_to_remove or keys_to_remove - stored_by_key.keys():
         raise Refuse("number_unknown", "The account has no such further DEA number.", field="removed_dea_numbers")
-    return sorted(further[key] for key in wanted)
+    return sorted(stored_by_key[key] for key in keys_to_remove)
 
 
-async def _hold(tx: Transaction, account_id: str, kind: Kind, number: str, *, was: str | None) -> None:
-    """Replace the number of a credential. Nothing counts under a wrong DEA number any more."""
-    wrong = {plain_number(was or ""), await credentials.number_of(tx, account_id, kind)} - {plain_number(number)}
+async def _replace_credential_number(
+    tx: Transaction, account_id: str, kind: Kind, number: str, *, old_number: str | None
+) -> None:
+    """Replace the number of a credential. Nothing is attributed to the account under an incorrect DEA number anymore."""
+    wrong_numbers = {plain_number(old_number or ""), await credentials.number_of(tx, account_id, kind)} - {
+        plain_number(number)
+    }
     await credentials.set_number(tx, account_id, kind, number)
     if kind == "dea":
-        for further in await additional_dea_numbers.of_account(tx, account_id):
-            if plain_number(further) in wrong:
-                await additional_dea_numbers.remove(tx, account_id, further)
+        for additional_number in await additional_dea_numbers.of_account(tx, account_id):
+            if plain_number(additional_number) in wrong_numbers:
+                await additional_dea_numbers.remove(tx, account_id, additional_number)
         await additional_dea_numbers.count_as(tx, account_id, number)

@@ -1,4 +1,10 @@
-"""The digest's sections about registrations and agency lists (rules 8, 11)."""
+"""Build the sections of the administrators' daily digest email that cover registrations and agency lists (rules 8, 11).
+
+A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
+link to. Each ``Entry`` is one row: a text and the ID that it is about. The portal shows the same sections, and then
+``context.reader`` is the administrator who is viewing them. An agency list names the staff of a law enforcement agency
+who may have accounts.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +20,8 @@ from store.accounts import accounts, change_requests, numbers
 from store.registration import agencies, registrations
 from store.registration.registrations import WaitingRegistration
 
-_WAITS_FOR = {"administrator": "", "authorisation": ", for the programme manager"}
-_CHANGES = {
+_WAITING_SUFFIXES = {"administrator": "", "authorisation": ", for the programme manager"}
+_CHANGE_LABELS = {
     "role": "new role",
     "dea_number": "further DEA number",
     "address": "new e-mail address",
@@ -23,28 +29,39 @@ _CHANGES = {
 }
 
 
-async def _waiting(how_late: Lateness, context: DigestContext) -> Rows:
+async def _list_waiting_registrations(how_late: Lateness, context: DigestContext) -> Rows:
     """Return the registrations that wait for a decision, longest first (rule 11)."""
 
-    def write(one: WaitingRegistration) -> Entry:
-        days = context.days_since(one.since)
+    def build_entry(registration: WaitingRegistration) -> Entry:
+        days = context.days_since(registration.since)
         waiting = "waiting since today" if days == "today" else f"waiting {days}"
-        return Entry(f"{role_title(one.role)}, {waiting}{_WAITS_FOR[one.state]}", one.registration_id)
+        return Entry(
+            f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",
+            registration.registration_id,
+        )
 
-    return await rows_of(_only(how_late, context), write)
+    return await rows_of(_filter_by_lateness(how_late, context), build_entry)
 
 
-async def _only(how_late: Lateness, context: DigestContext) -> AsyncIterator[Sequence[WaitingRegistration]]:
-    today, policy = context.today, context.policy
+async def _filter_by_lateness(
+    how_late: Lateness, context: DigestContext
+) -> AsyncIterator[Sequence[WaitingRegistration]]:
+    today = context.today
+    policy = context.policy
     async for page in registrations.waiting_on_programme(context.tx):
-        yield [one for one in page if lateness((today - policy.local_date(one.since)).days, policy) == how_late]
+        matches = []
+        for registration in page:
+            days_waiting = (today - policy.local_date(registration.since)).days
+            if lateness(days_waiting, policy) == how_late:
+                matches.append(registration)
+        yield matches
 
 
-_DECIDE = "Approve or reject each one, or ask for what is missing."
-_section = partial(digest_section, to_do=_DECIDE, page="admin_registration")
-_section(10, "Registrations overdue for a decision")(partial(_waiting, "overdue"))
-_section(11, "Registrations late for a decision")(partial(_waiting, "late"))
-_section(12, "Registrations waiting for a decision")(partial(_waiting, "in_time"))
+_DECISION_INSTRUCTIONS = "Approve or reject each one, or ask for what is missing."
+_registration_section = partial(digest_section, to_do=_DECISION_INSTRUCTIONS, page="admin_registration")
+_registration_section(10, "Registrations overdue for a decision")(partial(_list_waiting_registrations, "overdue"))
+_registration_section(11, "Registrations late for a decision")(partial(_list_waiting_registrations, "late"))
+_registration_section(12, "Registrations waiting for a decision")(partial(_list_waiting_registrations, "in_time"))
 
 
 @digest_section(13, "Account changes waiting for a decision", "Approve or reject each one.", page="admin_change")
@@ -57,9 +74,9 @@ async def waiting_changes(context: DigestContext) -> Rows:
                 continue
             account = await accounts.get(context.tx, request.account_id)
             if account is not None and not await wanted_of_others(context, account, request):
-                text = f"{_CHANGES[request.what]}, asked {context.ago(request.asked_at)}"
+                text = f"{_CHANGE_LABELS[request.what]}, asked {context.ago(request.asked_at)}"
                 rows.append(Entry(text, request.account_id, separator=":"))
-    return first_rows(rows[::-1])
+    return first_rows(rows[::-1])  # the query returns the newest first
 
 
 @digest_section(
@@ -72,7 +89,9 @@ async def delisted_accounts(context: DigestContext) -> Rows:
     """Return the accounts whose users are not on their agency's new list (rule 8)."""
     return await rows_of(
         agencies.delisted_accounts(context.tx),
-        lambda one: Entry(f"{one.agency}, not on the list of {day_text(one.dropped_on)}", one.account_id),
+        lambda account: Entry(
+            f"{account.agency}, not on the list of {day_text(account.dropped_on)}", account.account_id
+        ),
     )
 
 
@@ -84,11 +103,13 @@ async def delisted_accounts(context: DigestContext) -> Rows:
     page="admin_account",
 )
 async def shared_numbers(context: DigestContext) -> Rows:
-    """Return the accounts that got one number before new forms were compared (rules 3, 102)."""
-    groups = [await numbers.rivals(context.tx, number) for number in await numbers.repeated(context.tx)]
-    rows = (
-        Entry(f"{one.state}, number also used by {{by}}", one.registration_id, by=other.registration_id, separator=":")
-        for group in groups
-        for one, other in zip(group, group[1:] + group[:1], strict=True)
-    )
-    return first_rows(list(dict.fromkeys(rows)))
+    """Return the accounts that share a number, which was possible before new forms were checked for that (rules 3, 102)."""
+    entries = []
+    for number in await numbers.repeated(context.tx):
+        claimants = await numbers.rivals(context.tx, number)
+        for index, account in enumerate(claimants):
+            # Each row names the next account in the group, and the last row names the first.
+            other = claimants[(index + 1) % len(claimants)]
+            text = f"{account.state}, number also used by {{by}}"  # the digest fills in ``{by}``
+            entries.append(Entry(text, account.registration_id, by=other.registration_id, separator=":"))
+    return first_rows(list(dict.fromkeys(entries)))

@@ -1,6 +1,11 @@
-"""Check the values on a registration form, and compare its numbers with those of other people (rules 1, 3, 26).
+"""Validate a registration form, and compare its numbers with those of other people (rules 1, 3, 26).
 
-The checks are here and not in the model, because stored forms and waiting messages of earlier releases must still be readable.
+An ``Applicant`` is a completed form. Its personal numbers are the NPI, the DEA number, and an institution's DEA number
+with the person's suffix. A "holder" is an account or pending registration that has such a number. An account is open if
+it is active or suspended, and closed otherwise.
+
+The checks are here instead of in the model, because stored forms and queued messages of earlier releases must stay
+readable.
 """
 
 from __future__ import annotations
@@ -34,9 +39,9 @@ from store.registration.registrations import Registration
 _AGE_MIN_YEARS: Final = 14
 """The youngest age at which federal law allows employment (29 CFR 570.2)."""
 _AGE_MAX_YEARS: Final = 120
-_CLOCKS_DIFFER: Final = timedelta(days=1)
+_CLOCK_SKEW_MAX: Final = timedelta(days=1)
 """A portal that sends its local time as UTC is ahead by less than this."""
-_READERS: Final[Mapping[str, Callable[[str], str]]] = {
+_PARSERS: Final[Mapping[str, Callable[[str], str]]] = {
     "phone": read_phone_with_remark,
     "dea_number": read_prescriber_dea,
     "npi": read_npi,
@@ -48,71 +53,75 @@ _READERS: Final[Mapping[str, Callable[[str], str]]] = {
 async def accepted_form(
     context: Context, form: Applicant, role: Role, *, own_id: str = "", hides_accounts: bool = False
 ) -> Applicant:
-    """Return the form as it is stored. Refuse it, with all its faults, if a value is missing, impossible or another user's.
+    """Return the normalized form. Refuse it, with all its errors, if a value is missing, impossible or another user's.
 
-    A number on another open registration is no fault, or anybody could keep its owner from registering. Nor is one of
-    the account ``own_id``.
+    A number on another pending registration is not an error, because anyone could then keep its owner from registering.
+    Neither is a number of the account ``own_id``. With ``hides_accounts``, other accounts are not checked at all (rule 127).
     """
-    form = _with_plain_numbers(form)
+    form = _normalize_numbers(form)
     missing = [
         FieldFault(f"applicant.{name}", "missing", "is required for this role (rule 3)") for name in role.missing(form)
     ]
-    wrong = [
+    invalid = [
         FieldFault(f"applicant.{name}", "not_valid", text) for name, text in impossible_values(form, context.today)
     ]
-    text = "belongs to an open account. If that account is yours, sign in to it. Otherwise contact the program"
-    used = [
-        FieldFault(f"applicant.{name}", "number_in_use", text)
-        for name in ([] if hides_accounts else await numbers_in_use(context, form, own_id))
-    ]
+    in_use = []
+    if not hides_accounts:
+        text = "belongs to an open account. If that account is yours, sign in to it. Otherwise contact the program"
+        for name in await numbers_in_use(context, form, own_id):
+            in_use.append(FieldFault(f"applicant.{name}", "number_in_use", text))
+
+    errors = (*missing, *invalid, *in_use)
     if missing:
-        raise Refuse(
-            "form_incomplete", "The form lacks required fields (rule 3).", missing[0].field, (*missing, *wrong, *used)
-        )
-    if wrong:
-        raise Refuse("form_invalid", "The form has impossible values (rule 3).", wrong[0].field, (*wrong, *used))
-    if used:
-        raise Refuse(
-            "number_in_use", "An open account has this NPI or DEA number (rule 3).", used[0].field, tuple(used)
-        )
+        raise Refuse("form_incomplete", "The form lacks required fields (rule 3).", errors[0].field, errors)
+    if invalid:
+        raise Refuse("form_invalid", "The form has impossible values (rule 3).", errors[0].field, errors)
+    if in_use:
+        raise Refuse("number_in_use", "An open account has this NPI or DEA number (rule 3).", errors[0].field, errors)
     return form
 
 
 async def numbers_in_use(context: Context, form: Applicant, own_id: str = "") -> list[str]:
     """Return the fields with a number that an open account has, other than ``own_id``."""
-    return [
-        name
-        for name, number in numbers.personal(form).items()
-        if any(one.is_open and one.registration_id != own_id for one in await numbers.holders(context.tx, number))
-    ]
+    fields = []
+    for name, number in numbers.personal(form).items():
+        holders = await numbers.holders(context.tx, number)
+        if any(holder.is_open and holder.registration_id != own_id for holder in holders):
+            fields.append(name)
+    return fields
 
 
-def _with_plain_numbers(form: Applicant) -> Applicant:
+def _normalize_numbers(form: Applicant) -> Applicant:
     """Write the numbers as pharmacies report them, so that both can be compared."""
-    plain: dict[str, str] = {}
-    for name, read in _READERS.items():
+    normalized: dict[str, str] = {}
+    for name, parse in _PARSERS.items():
         if (value := getattr(form, name)) is not None:
-            with suppress(ValueError):  # ``impossible_values`` names it
-                plain[name] = read(value)
-    dea, suffix = plain.get("dea_number"), plain_number(form.institution_dea_suffix or "")
-    if dea and suffix and not split_dea(dea)[1] and plain.get("institution_dea_number", dea) == dea:
-        # This is the institution's number. Without the suffix it would stand for all its prescribers.
-        plain["dea_number"] = f"{dea}-{suffix}"
-    return form.model_copy(update=plain)
+            with suppress(ValueError):  # an invalid value is reported later
+                normalized[name] = parse(value)
+    dea = normalized.get("dea_number")
+    suffix = plain_number(form.institution_dea_suffix or "")
+    if dea and suffix:
+        _base_number, own_suffix = split_dea(dea)
+        if not own_suffix and normalized.get("institution_dea_number", dea) == dea:
+            # This is the institution's number. Without the suffix, it would stand for all of its prescribers.
+            normalized["dea_number"] = f"{dea}-{suffix}"
+    return form.model_copy(update=normalized)
 
 
 def impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
     """Yield each field with a value that nobody can have, and what is wrong with it."""
-    if (born := form.date_of_birth) is not None:
-        age = today.year - born.year - ((today.month, today.day) < (born.month, born.day))
-        if born > today:
+    if (birth_date := form.date_of_birth) is not None:
+        age = today.year - birth_date.year
+        if (today.month, today.day) < (birth_date.month, birth_date.day):
+            age -= 1
+        if birth_date > today:
             yield "date_of_birth", "must be in the past"
         elif not _AGE_MIN_YEARS <= age <= _AGE_MAX_YEARS:
             yield "date_of_birth", f"must be between {_AGE_MIN_YEARS} and {_AGE_MAX_YEARS} years ago. Check the year"
-    for name, read in _READERS.items():
+    for name, parse in _PARSERS.items():
         if (value := getattr(form, name)) is not None:
             try:
-                read(value)
+                parse(value)
             except ValueError as error:
                 yield name, str(error)
     for name in ("csp_number", "license_number", "badge_number", "institution_dea_suffix"):
@@ -127,7 +136,7 @@ def version_of(form: Applicant) -> str:
 
 async def check_consent(context: Context, consent: Consent) -> None:
     """Refuse consent to terms that were never published (rules 1, 26). A site without terms in force takes any version."""
-    if consent.agreed_at > context.now + _CLOCKS_DIFFER:
+    if consent.agreed_at > context.now + _CLOCK_SKEW_MAX:
         raise Refuse("in_the_future", "The terms cannot have been accepted yet.", field="consent.agreed_at")
     if await terms.get(context.tx, consent.terms_version) is None and await terms.in_force(context.tx, context.today):
         text = "No terms of this version were published (rule 26). The list `programme` names those in force."
@@ -139,18 +148,19 @@ async def warnings_about(context: Context, registration: Registration) -> AsyncI
     form = registration.applicant
     for name, text in impossible_values(form, context.today):
         yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
-    applicant = Identity(registration.name, registration.email, form.date_of_birth)
+    identity = Identity(registration.name, registration.email, form.date_of_birth)
     for name, number in numbers.personal(form).items():
         for other in await numbers.holders(context.tx, number):
             if other.registration_id == registration.registration_id:
                 continue
             code: WarningCode
             if other.is_closed:
-                code = "own_closed_account" if applicant.is_same(other.identity) else "closed_account"
+                code = "own_closed_account" if identity.is_same(other.identity) else "closed_account"
             else:
                 code = "open_account" if other.is_open else "open_registration"
-            what = "registration" if other.state == "pending" else "account"
-            text = f"The {other.state} {what} of {other.identity.name} ({other.identity.email}) has the same {LABELS[name]}."
+            holder_type = "registration" if other.state == "pending" else "account"
+            person = f"{other.identity.name} ({other.identity.email})"
+            text = f"The {other.state} {holder_type} of {person} has the same {LABELS[name]}."
             yield FormWarning(field=name, code=code, text=text, other_id=other.registration_id)
 
 
@@ -158,8 +168,9 @@ async def check_numbers(context: Context, registration: Registration, *, are_con
     """Refuse the approval if the account would get another person's number."""
     for name, number in numbers.personal(registration.applicant).items():
         await check_unused(context.tx, registration.registration_id, [number], field=f"applicant.{name}")
-    if not are_confirmed and [
-        one async for one in warnings_about(context, registration) if one.code == "closed_account"
-    ]:
+    if are_confirmed:  # an administrator vouches that the numbers are the applicant's
+        return
+    warnings = [warning async for warning in warnings_about(context, registration)]
+    if any(warning.code == "closed_account" for warning in warnings):
         text = "A closed account under another name had this NPI or DEA number. Confirm that it is the applicant's (rule 3)."
         raise Refuse("numbers_not_confirmed", text, field="numbers_confirmed")

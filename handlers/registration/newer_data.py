@@ -1,4 +1,10 @@
-"""Find the account data that is newer than a pending request, so that its approval does not overwrite it (rule 125)."""
+"""Find the account data that is newer than a pending request, so that its approval does not overwrite it (rule 125).
+
+A request for a new role contains a whole registration form, and may wait for days. In that time the user can change
+their profile, and the licensing system can replace the number of a credential (a DEA registration, for example). Both
+leave an entry in the account's history. An entry's ``what`` is its type, ``ground`` is a reason code, and ``reason``
+holds the details.
+"""
 
 from __future__ import annotations
 
@@ -81,6 +87,7 @@ async def _find_changed_profile_fields(context: Context, request: ChangeRequest)
 
 async def _load_later_changes(context: Context, request: ChangeRequest) -> list[Change]:
     """Return the account's history after the request's own entry, which also orders changes with the same timestamp."""
+    # The history comes newest first. The request's own entry begins with the first item of its description.
     first_line = describe(request).partition("; ")[0]
     later_changes = []
     for change in await change_requests.load_history_since(context.tx, request):

@@ -1,4 +1,9 @@
-"""The e-mails about a registration to the applicant and to supervisors (rules 7, 13, 14)."""
+"""Send the emails about a registration to the applicant and to supervisors (rules 7, 13, 14).
+
+``context.notify`` takes the email type, the recipient and the template variables. Its ``occasion`` is a deduplication
+key: each type is sent only once for each occasion and recipient. A registration's ``verified_name`` is None until the
+address is verified, so that text written by one person is never emailed to a stranger.
+"""
 
 from __future__ import annotations
 
@@ -18,26 +23,31 @@ from store.accounts.accounts import Account
 from store.accounts.delegates import SupervisorLink
 from store.registration.registrations import Registration
 
-_PARTICULARS = {
+_FIELD_LABELS = {
     "phone": "Phone", "specialty": "Specialty", "employer_name": "Employer", "employer_address": "Employer's address",
     "agency_name": "Agency", "badge_number": "Badge number", "csp_number": "CSP number", "dea_number": "DEA number",
     "npi": "NPI", "license_number": "License number", "license_type": "License type", "ncpdp": "NCPDP number",
     "institution_dea_number": "Institution's DEA number", "institution_dea_suffix": "DEA suffix",
 }  # fmt: skip
-"""The labels of the form's fields in e-mails (rule 14). The date of birth is left out."""
+"""The labels of the form's fields in emails (rule 14). The date of birth is left out."""
 
 
 def received(context: HandlerContext[RegistrationSubmitted, str], role: Role, link: Link) -> None:
     """Ask the applicant to verify the address, and say what else the registration needs (rules 13, 14).
 
-    The address may belong to a stranger, so the e-mail contains nothing that the applicant wrote.
+    The address may belong to a stranger, so the email contains nothing that the applicant wrote.
     """
     message = context.message
     next_steps: list[JsonValue] = [*wanted_of_applicant(Facts(is_verified=True), role)]
     context.notify(
         "registration.received",
         message.email,
-        {**_link(context, link), "role": role.name, "reference": message.registration_id, "next_steps": next_steps},
+        {
+            **_link_variables(context, link),
+            "role": role.name,
+            "reference": message.registration_id,
+            "next_steps": next_steps,
+        },
         occasion=message.registration_id,
     )
 
@@ -48,9 +58,12 @@ def address_in_use(context: AnyContext, address: str) -> None:
 
 
 def verification(context: AnyContext, registration: Registration, link: Link) -> None:
-    """Send a new link that verifies the address (rule 13). The e-mail contains no name (see ``received``)."""
+    """Send a new link that verifies the address (rule 13). The email contains no name, because it may reach a stranger."""
     context.notify(
-        "registration.email_verification", registration.email, _link(context, link), occasion=_occasion(registration)
+        "registration.email_verification",
+        registration.email,
+        _link_variables(context, link),
+        occasion=_revision_key(registration),
     )
 
 
@@ -60,17 +73,17 @@ def documents_wanted(
     """Ask the applicant for missing documents. Name the date and the supervisors who were asked (rules 4, 7, 12)."""
     documents: list[JsonValue] = [*wanted_documents(facts, role)]
     names: list[JsonValue] = [link.name for link in supervisors]
-    particulars: dict[str, JsonValue] = {"documents": documents, "supervisors": names}
+    details: dict[str, JsonValue] = {"documents": documents, "supervisors": names}
     context.notify(
         "registration.documents_wanted",
         registration.email,
-        _due(context, registration) | particulars,
-        occasion=_occasion(registration),
+        _deadline_variables(context, registration) | details,
+        occasion=_revision_key(registration),
     )
 
 
 def supervisors_asked(context: AnyContext, registration: Registration, links: Sequence[SupervisorLink]) -> None:
-    """Ask each supervisor for approval. Tell the applicant, unless the e-mail about missing documents does so (rule 7)."""
+    """Ask each supervisor for approval. Tell the applicant, unless the email about missing documents does so (rule 7)."""
     for link in links:
         context.notify(
             "registration.supervisor_asked",
@@ -84,35 +97,42 @@ def supervisors_asked(context: AnyContext, registration: Registration, links: Se
             "registration.waits_for_supervisor",
             registration.email,
             {"name": registration.name, "reference": registration.registration_id, "supervisors": supervisors},
-            occasion=_occasion(registration),
+            occasion=_revision_key(registration),
         )
 
 
 def supervisors_refused(context: AnyContext, registration: Registration, reason: str | None) -> None:
     """Tell the applicant that all supervisors have refused (rule 7)."""
-    facts = _due(context, registration) | {"reason": reason}
-    context.notify("registration.supervisors_refused", registration.email, facts, occasion=_occasion(registration))
+    template_vars = _deadline_variables(context, registration) | {"reason": reason}
+    context.notify(
+        "registration.supervisors_refused", registration.email, template_vars, occasion=_revision_key(registration)
+    )
 
 
 def supervisors_unknown(context: AnyContext, registration: Registration, addresses: Sequence[str]) -> None:
     """Tell the applicant which of the named supervisors cannot be asked (rules 7, 127)."""
-    facts = _due(context, registration) | {"addresses": [*addresses]}
-    context.notify("registration.supervisors_unknown", registration.email, facts, occasion=_occasion(registration))
+    template_vars = _deadline_variables(context, registration) | {"addresses": [*addresses]}
+    context.notify(
+        "registration.supervisors_unknown", registration.email, template_vars, occasion=_revision_key(registration)
+    )
 
 
 def information_wanted(context: AnyContext, registration: Registration, question: str) -> None:
     """Send the question of an administrator to the applicant (rule 6)."""
-    facts = _due(context, registration) | {"question": question}
-    context.notify("registration.information_wanted", registration.email, facts, occasion=_occasion(registration))
+    template_vars = _deadline_variables(context, registration) | {"question": question}
+    context.notify(
+        "registration.information_wanted", registration.email, template_vars, occasion=_revision_key(registration)
+    )
 
 
-def _link(context: AnyContext, link: Link) -> dict[str, JsonValue]:
+def _link_variables(context: AnyContext, link: Link) -> dict[str, JsonValue]:
+    """Return the template variables for a verification link. Its secret stays encrypted until the email is rendered."""
     ends_at = context.now + timedelta(hours=context.policy.verification_hours)
     return {"link": link.fact, "expires_at_text": moment_text(ends_at, context.policy)}
 
 
-def _due(context: AnyContext, registration: Registration) -> dict[str, JsonValue]:
-    """Return the facts of an e-mail that needs an answer before a date (rule 12)."""
+def _deadline_variables(context: AnyContext, registration: Registration) -> dict[str, JsonValue]:
+    """Return the template variables of an email that needs a response before the registration expires (rule 12)."""
     return {
         "name": registration.verified_name,
         "reference": registration.registration_id,
@@ -120,20 +140,21 @@ def _due(context: AnyContext, registration: Registration) -> dict[str, JsonValue
     }
 
 
-def _occasion(registration: Registration) -> str:
+def _revision_key(registration: Registration) -> str:
+    """Return a deduplication key that changes with every stored change of the registration."""
     return f"{registration.registration_id}:{registration.revision}"
 
 
 def approved(context: AnyContext, registration: Registration, supervisors: Sequence[str], *, is_limited: bool) -> None:
     """Send a copy of the approved form. Say if access is limited until a training (rule 8)."""
     form = registration.applicant.model_dump(exclude_none=True)
-    particulars: list[JsonValue] = [
+    details: list[JsonValue] = [
         ["Name", registration.name],
         ["Role", role_title(registration.role)],
         ["E-mail", registration.email],
     ]
-    particulars += [[label, str(form[field])] for field, label in _PARTICULARS.items() if field in form]
-    particulars += [["Supervisor", name] for name in supervisors]
+    details += [[label, str(form[field])] for field, label in _FIELD_LABELS.items() if field in form]
+    details += [["Supervisor", name] for name in supervisors]
     context.notify(
         "registration.approved",
         registration.email,
@@ -142,7 +163,7 @@ def approved(context: AnyContext, registration: Registration, supervisors: Seque
             "role": registration.role,
             "reference": registration.registration_id,
             "decided_on": context.today.isoformat(),
-            "particulars": particulars,
+            "particulars": details,
             "limited_until": "you have completed the 30-minute training in person" if is_limited else None,
         },
         occasion=registration.registration_id,

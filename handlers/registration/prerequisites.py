@@ -1,4 +1,9 @@
-"""Agency lists, trainings and authorisations. Some roles need them before the approval or full access (rules 8–10)."""
+"""Store agency lists, trainings and authorizations, which some roles need for approval or full access (rules 8–10).
+
+A law enforcement agency sends in a list of its staff who may register, and they need in-person training for full
+access. A new administrator needs the authorization of the program manager. Saving a registration recomputes its state
+from these facts.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +21,12 @@ from store.registration import agencies, registrations
 
 @handles(ApprovalAgencyListReceived)
 async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived]) -> Done:
-    """Replace the agency's list, and move on the registrations of the people on it (rule 8)."""
+    """Replace the agency's list, and recompute the state of the pending registrations of the people on it (rule 8)."""
     message = context.message
     if message.sent_on > context.today:
         raise Refuse("in_the_future", "The list cannot have been sent yet.", field="sent_on")
-    present = await agencies.listed_on(context.tx, message.agency)
-    if present is not None and message.sent_on < present:
+    current_list_date = await agencies.listed_on(context.tx, message.agency)
+    if current_list_date is not None and message.sent_on < current_list_date:
         raise Refuse("superseded", "The agency has sent a later list.", field="sent_on")
     await agencies.replace_list(context.tx, message, now=context.now, seq=context.seq)
     async for page in registrations.pending_on_list(context.tx, agencies.normalise_agency(message.agency)):
@@ -38,14 +43,16 @@ async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived])
 
 @handles(ApprovalTrainingCompleted)
 async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) -> Done:
-    """Store the training. If an account waited for it, e-mail its user that access is full now (rule 8)."""
-    message, registration_id = context.message, context.message.registration_id
+    """Store the training. If an account waited for it, email its user that access is full now (rule 8)."""
+    message = context.message
+    registration_id = context.message.registration_id
     registration = await load_for_step(context, "training_completed")
     if message.trained_on > context.today:
         raise Refuse("in_the_future", "The training cannot have been completed yet.", field="trained_on")
-    if not await agencies.train(
+    is_new = await agencies.train(
         context.tx, registration_id, trained_on=message.trained_on, by=message.administrator, now=context.now
-    ):
+    )
+    if not is_new:
         raise Refuse("already_trained", "The training is on record already.", field="registration_id")
     if registration.state != "approved":
         await save(context, registration)
@@ -57,7 +64,7 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
 
 @handles(ApprovalAdminAuthorised)
 async def authorise_admin(context: HandlerContext[ApprovalAdminAuthorised]) -> Done:
-    """Store that the programme manager allows an applicant to become an administrator (rule 10)."""
+    """Store that the program manager allows an applicant to become an administrator (rule 10)."""
     address = context.message.programme_manager
     registration = await load_for_step(context, "admin_authorised")
     if not role_of(context, registration).authorised:

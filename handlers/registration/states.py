@@ -1,7 +1,8 @@
-"""The states of a registration (rules 4–13).
+"""Define the states of a registration, which is an application for an account (rules 4–13).
 
-A handler never sets the state of an open registration. It changes a fact, and ``state_of`` computes the state from all facts.
-So documents, approvals and lists can arrive in any order. ``STEPS`` says which steps are possible in which state.
+A handler never sets the state of a pending registration. It changes a fact, such as "the supervisor has approved", and
+the state is then computed from all facts: it names the first requirement that is still unmet. Documents, approvals and
+agency lists can therefore arrive in any order. ``STEPS`` says which steps are possible in which state.
 """
 
 from __future__ import annotations
@@ -25,14 +26,15 @@ State = Literal[Pending, Closed]
 Verdict = Literal["possible", "already_verified", "nothing_wanted", "not_ready", "not_pending", "in_time"]
 
 WAITS_ON_PROGRAMME: frozenset[Pending] = frozenset({"authorisation", "administrator"})
-"""The programme must act in these states (rule 11). In the other open states the applicant must, or someone they can ask."""
+"""The states in which the program's staff must act (rule 11). In the others it is the applicant, or someone they can ask."""
 
 PENDING = frozenset(get_args(Pending))
 _STATES = cast("tuple[State, ...]", (*get_args(Pending), *get_args(Closed)))
-_SIGNS: Mapping[str, Verdict] = {
+_VERDICT_BY_SYMBOL: Mapping[str, Verdict] = {
     "+": "possible", "v": "already_verified", "?": "nothing_wanted", "!": "not_ready", "x": "not_pending", "-": "in_time",
 }  # fmt: skip
-_TABLE = """
+# The columns are the pending states and then the closed ones, in the order of ``_STATES``. The header is only for the reader.
+_STEP_TABLE = """
 step                   address documents supervisor agency authorise administrator information approved rejected withdrawn expired
 email_verified            +        v         v        v        v           v            v         x        x         x        x
 verification_requested    +        v         v        v        v           v            v         x        x         x        x
@@ -52,13 +54,18 @@ time_is_up                +        +         +        +        -           -    
 """
 
 
-def _read(table: str) -> Mapping[str, Mapping[str, Verdict]]:
-    rows = [line.split() for line in table.strip().splitlines()[1:]]
-    return {step: dict(zip(_STATES, map(_SIGNS.__getitem__, signs), strict=True)) for step, *signs in rows}
+def _parse_step_table(table: str) -> Mapping[str, Mapping[str, Verdict]]:
+    _header, *lines = table.strip().splitlines()
+    verdicts_by_step: dict[str, Mapping[str, Verdict]] = {}
+    for line in lines:
+        step, *symbols = line.split()
+        verdicts = [_VERDICT_BY_SYMBOL[symbol] for symbol in symbols]
+        verdicts_by_step[step] = dict(zip(_STATES, verdicts, strict=True))
+    return verdicts_by_step
 
 
-STEPS = _read(_TABLE)
-"""Whether a step is possible, by step and state. The other words are the codes of refusals."""
+STEPS = _parse_step_table(_STEP_TABLE)
+"""The verdict for each step and state. Any verdict other than ``possible`` is the code of a refusal."""
 
 IDENTITY_DOCUMENTS: Mapping[str, str] = MappingProxyType({
     "identity_form": "Notarized identity-verification form",
@@ -80,11 +87,14 @@ class Facts:
     """The facts that decide the state of a registration."""
 
     is_verified: bool = False
+    """Whether the applicant has verified their email address."""
     documents: Mapping[str, Document] = field(default_factory=dict)
     """The last document of each type (rule 4)."""
     is_supervisor_approved: bool = False
     is_listed: bool = False
+    """Whether the law enforcement agency named on the form has the applicant on its staff list (rule 8)."""
     is_authorised: bool = False
+    """Whether the program manager has authorized the applicant to become an administrator (rule 10)."""
     has_open_question: bool = False
     listed_by: tuple[str, ...] = ()
     """The agencies that list the address, if the form names none of them. An administrator confirms one (rule 8)."""
@@ -122,24 +132,25 @@ def expires_on(state_since: datetime, policy: Policy) -> date:
 
 def missing(facts: Facts, role: Role) -> tuple[Requirement, ...]:
     """Return all that is missing before the approval, in the order of the states (rules 13, 6, 4, 7, 8, 10)."""
-    found = []
+    unmet = []
     if not facts.is_verified:
-        found.append(_ADDRESS)
+        unmet.append(_VERIFIED_ADDRESS)
     if facts.has_open_question:
-        found.append(_ANSWER)
-    found += _missing_documents(facts, role)
+        unmet.append(_ANSWERED_QUESTION)
+    unmet += _list_document_requirements(facts, role)
     if role.supervisor and not facts.is_supervisor_approved:
-        found.append(_SUPERVISOR)
+        unmet.append(_SUPERVISOR_APPROVAL)
     if role.agency_list and not facts.is_listed:
-        found.append(_AGENCY_CONFIRMED if facts.listed_by else _AGENCY_LIST)
+        unmet.append(_AGENCY_CONFIRMED if facts.listed_by else _AGENCY_LIST)
     if role.authorised and not facts.is_authorised:
-        found.append(_AUTHORISATION)
-    return tuple(sorted(found, key=lambda one: one.state == "administrator"))
+        unmet.append(_AUTHORISATION)
+    # What only an administrator can do comes last. The sort is stable, so the rest keeps its order.
+    return tuple(sorted(unmet, key=lambda requirement: requirement.state == "administrator"))
 
 
-_ADDRESS = Requirement("email_verification", "email_unverified", "email", "Confirmation of the e-mail address")
-_ANSWER = Requirement("information", "information_wanted", "question", "Your answer to our question")
-_SUPERVISOR = Requirement("supervisor", "supervisor_missing", "supervisors", "Approval of a supervisor")
+_VERIFIED_ADDRESS = Requirement("email_verification", "email_unverified", "email", "Confirmation of the e-mail address")
+_ANSWERED_QUESTION = Requirement("information", "information_wanted", "question", "Your answer to our question")
+_SUPERVISOR_APPROVAL = Requirement("supervisor", "supervisor_missing", "supervisors", "Approval of a supervisor")
 _AGENCY_LIST = Requirement(
     "agency_list",
     "not_listed",
@@ -152,32 +163,37 @@ _AGENCY_CONFIRMED = Requirement(
 _AUTHORISATION = Requirement("authorisation", "not_authorised", "role", "Authorisation by the program manager")
 
 
-def _missing_documents(facts: Facts, role: Role) -> list[Requirement]:
-    found = []
-    for name, label in IDENTITY_DOCUMENTS.items() if role.documents else ():
-        document, field = facts.documents.get(name), f"documents.{name}"
+def _list_document_requirements(progress: Facts, role: Role) -> list[Requirement]:
+    if not role.documents:
+        return []
+    unmet = []
+    for name, label in IDENTITY_DOCUMENTS.items():
+        document = progress.documents.get(name)
+        field = f"documents.{name}"
         if document is None:
-            found.append(Requirement("documents", "document_missing", field, f"{label}: not yet received"))
+            unmet.append(Requirement("documents", "document_missing", field, f"{label}: not yet received"))
         elif document.state == "deficient":
-            why = ", ".join(_DEFICIENCIES[one] for one in document.lacks)
-            found.append(Requirement("documents", "document_deficient", field, f"{label}: {why}"))
+            reasons = ", ".join(_DEFICIENCIES[deficiency] for deficiency in document.lacks)
+            unmet.append(Requirement("documents", "document_deficient", field, f"{label}: {reasons}"))
         elif document.state == "received":
             text = f"{label}: not yet accepted"
-            found.append(Requirement("administrator", "document_not_accepted", field, text))
-    return found
+            unmet.append(Requirement("administrator", "document_not_accepted", field, text))
+    return unmet
 
 
 def wanted_documents(facts: Facts, role: Role) -> list[str]:
     """Return the documents that the applicant must send, and why (rules 4, 14)."""
-    return [one.text for one in _missing_documents(facts, role) if one.state == "documents"]
+    return [
+        requirement.text for requirement in _list_document_requirements(facts, role) if requirement.state == "documents"
+    ]
 
 
 def wanted_of_applicant(facts: Facts, role: Role) -> list[str]:
-    """Return all that is missing and that the programme cannot do itself (rule 12)."""
-    return [one.text for one in missing(facts, role) if one.state not in WAITS_ON_PROGRAMME]
+    """Return all that is missing and that the program cannot do itself (rule 12)."""
+    return [requirement.text for requirement in missing(facts, role) if requirement.state not in WAITS_ON_PROGRAMME]
 
 
 def state_of(facts: Facts, role: Role) -> Pending:
     """Return the state of an open registration: that of the first missing requirement."""
-    found = missing(facts, role)
-    return found[0].state if found else "administrator"
+    unmet = missing(facts, role)
+    return unmet[0].state if unmet else "administrator"

@@ -1,4 +1,7 @@
-"""Decide on links and end them. The delegate may be an applicant, whose registration then follows (rules 7, 23)."""
+"""Decide and end links between delegates and supervisors, and update the registrations that depend on them (rules 7, 23).
+
+A delegate may still be an applicant, whose registration is waiting for a supervisor's approval.
+"""
 
 from __future__ import annotations
 
@@ -36,11 +39,12 @@ async def link_ended(context: HandlerContext[DelegateUnlinked]) -> Done:
 
 
 async def update_applicants(context: AnyContext, links: Iterable[OpenLink], reason: str | None) -> None:
-    """Store the new state of each registration. E-mail an applicant who has no supervisor left."""
+    """Store the new state of each registration. Email an applicant who has no supervisor left."""
     for link in links:
         registration = await registrations.get(context.tx, link.delegate_id)
         if registration is not None and registration.state in PENDING:
-            has_supervisor = any(one.is_open for one in await delegates.links(context.tx, link.delegate_id))
+            current_links = await delegates.links(context.tx, link.delegate_id)
+            has_supervisor = any(current_link.is_open for current_link in current_links)
             saved = await save(context, registration, has_new_request=not has_supervisor)
             if not has_supervisor:
                 notices.supervisors_refused(context, saved, reason)

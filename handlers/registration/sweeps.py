@@ -1,4 +1,9 @@
-"""Daily work on registrations: reminders, expiry, and invitations to register (rules 5, 12)."""
+"""Daily scheduled jobs ("sweeps") for registrations: reminders, expiration, and invitations to register (rules 5, 12).
+
+A job reads one page of rows at a time, outside the write transaction. ``change`` queues a function to run in the next
+write transaction, and ``yield`` lets the scheduler commit. An email's ``occasion`` is its deduplication key. CSP is the
+state's controlled substance practitioner registration.
+"""
 
 from __future__ import annotations
 
@@ -23,20 +28,21 @@ from store.registration.registrations import Registration
 async def registration_ageing(context: Context) -> AsyncIterator[None]:
     """Remind applicants of what is missing. After 30 days without it, their registrations expire (rule 12)."""
     policy = context.policy
+    # A daily job starts with the clock at midnight. Its changes are dated at the scheduled time instead.
     context.now = datetime.combine(context.today, time(5), tzinfo=policy.zone)
-    async for waiting in registrations.waiting_on_programme(context.tx):
-        for registration in waiting:
-            await change(context, partial(_load_current, registration_id=registration.registration_id))
+    async for awaiting_staff in registrations.waiting_on_programme(context.tx):
+        for registration in awaiting_staff:
+            await change(context, partial(_load_or_refresh, registration_id=registration.registration_id))
         yield
-    # Look at all of them, because other changes affect their state. For example, a supervisor may be active again (rule 7).
+    # Check all of them, because outside changes affect their state. For example, a supervisor may be active again (rule 7).
     tomorrow = policy.day_begins(context.today + timedelta(days=1))
     async for page in registrations.waiting_on_applicants(context.tx, before=tomorrow):
-        for one in page:
-            await change(context, partial(_remind_or_expire, registration_id=one))
+        for registration_id in page:
+            await change(context, partial(_remind_or_expire, registration_id=registration_id))
         yield
 
 
-async def _load_current(context: Context, registration_id: str) -> Registration | None:
+async def _load_or_refresh(context: Context, registration_id: str) -> Registration | None:
     """Return an open registration. If its state is out of date, store the new state and return None."""
     registration = await registrations.get(context.tx, registration_id)
     if registration is None or registration.state not in PENDING:
@@ -50,34 +56,39 @@ async def _load_current(context: Context, registration_id: str) -> Registration 
 
 
 async def _remind_or_expire(context: Context, registration_id: str) -> None:
-    registration = await _load_current(context, registration_id)
+    registration = await _load_or_refresh(context, registration_id)
     if registration is None or STEPS["time_is_up"][registration.state] != "possible":
         return
     policy = context.policy
-    # Nobody is reminded before the first day of duty, so that time does not count.
+    # Nobody is reminded before the cutover from the previous system (``first_day``), so that time does not count.
     since = max(policy.local_date(registration.state_since), policy.first_day)
-    days = (context.today - since).days
+    days_waiting = (context.today - since).days
     role = context.programme.roles.named(registration.role)
-    wanted = wanted_of_applicant(await facts_of(context.tx, registration), role)
-    if days >= policy.registration_expiry_days:
-        why = f"This did not reach us within {policy.registration_expiry_days} days: {'; '.join(wanted)}."
-        await _expire(context, registration, why)
-    elif reached := [after for after in policy.registration_reminder_days if after <= days]:
-        _remind(context, registration, wanted, number=max(reached))
+    missing_texts = wanted_of_applicant(await facts_of(context.tx, registration), role)
+    if days_waiting >= policy.registration_expiry_days:
+        reason = f"This did not reach us within {policy.registration_expiry_days} days: {'; '.join(missing_texts)}."
+        await _expire(context, registration, reason)
+        return
+    reached_days = [reminder_day for reminder_day in policy.registration_reminder_days if reminder_day <= days_waiting]
+    if reached_days:
+        _remind(context, registration, missing_texts, number=max(reached_days))
 
 
-async def _expire(context: Context, registration: Registration, why: str) -> None:
+async def _expire(context: Context, registration: Registration, reason: str) -> None:
     registration_id = registration.registration_id
-    if not await registrations.decide(context.tx, registration, "expired", now=context.now, by="sweep", reason=why):
+    if not await registrations.decide(context.tx, registration, "expired", now=context.now, by="sweep", reason=reason):
         return  # the registration changed while the sweep ran
     await delegates.end_all(context.tx, registration_id, now=context.now)
-    facts = {"name": registration.verified_name, "reference": registration_id, "why": why}
-    context.notify("registration.expired", registration.email, facts, occasion=registration_id, is_per_address=False)
+    template_vars = {"name": registration.verified_name, "reference": registration_id, "why": reason}
+    context.notify(
+        "registration.expired", registration.email, template_vars, occasion=registration_id, is_per_address=False
+    )
     context.publish("registration.expired", {"registration_id": registration_id})
 
 
-def _remind(context: Context, registration: Registration, wanted: list[str], *, number: int) -> None:
-    missing: list[JsonValue] = [*wanted]
+def _remind(context: Context, registration: Registration, missing_texts: list[str], *, number: int) -> None:
+    """Send the reminder that is due after ``number`` days of waiting. The deduplication key makes sure that it is sent once."""
+    missing: list[JsonValue] = [*missing_texts]
     context.notify(
         "registration.reminder",
         registration.email,
@@ -98,11 +109,11 @@ async def unregistered_prescribers(context: Context) -> AsyncIterator[None]:
     today = context.today
     if not context.policy.invite_unregistered or today < context.policy.first_day:
         return
-    long_ago = today - timedelta(days=context.policy.invitation_days)
+    reinvite_cutoff = today - timedelta(days=context.policy.invitation_days)
     async for page in credentials.unregistered_holders(context.tx, today):
-        for one in page:
-            if one.email and (one.invited_on is None or one.invited_on <= long_ago):
-                await change(context, partial(_invite, holder=one))
+        for holder in page:
+            if holder.email and (holder.invited_on is None or holder.invited_on <= reinvite_cutoff):
+                await change(context, partial(_invite, holder=holder))
         yield
 
 

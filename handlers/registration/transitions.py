@@ -1,4 +1,9 @@
-"""Move a registration from state to state: load it, change a fact, store it with its new state."""
+"""Move a registration from state to state: load it, change a fact, and store it with its new state.
+
+A registration is an application for an account. Its state is computed from facts, such as whether the email address is
+verified or a supervisor has approved, and names the first unmet requirement. A step is something that happens to it,
+such as ``document_received``. A table gives a verdict for each step and state: ``possible``, or the code of a refusal.
+"""
 
 from __future__ import annotations
 
@@ -44,10 +49,10 @@ async def load_for_step(context: AnyContext, step: str) -> Registration:
 
 async def check_ready(context: AnyContext, registration: Registration) -> None:
     """Refuse the message if something is missing before the approval. The refusal names all of it (rules 4–10, 13)."""
-    found = missing(await facts_of(context.tx, registration), role_of(context, registration))
-    if found:
-        text = "The registration still lacks: " + "; ".join(one.text for one in found) + "."
-        raise Refuse("not_ready", text, field=found[0].field, faults=tuple(one.fault for one in found))
+    unmet = missing(await facts_of(context.tx, registration), role_of(context, registration))
+    if unmet:
+        text = "The registration still lacks: " + "; ".join(requirement.text for requirement in unmet) + "."
+        raise Refuse("not_ready", text, field=unmet[0].field, faults=tuple(requirement.fault for requirement in unmet))
 
 
 def role_of(context: AnyContext, registration: Registration) -> Role:
@@ -58,23 +63,23 @@ def role_of(context: AnyContext, registration: Registration) -> Role:
 async def facts_of(tx: Transaction, registration: Registration) -> Facts:
     """Read the facts that decide the state of a registration."""
     links = await delegates.links(tx, registration.registration_id)
-    # Before the address is verified, a list would tell a stranger who is an investigator (rule 127).
+    # Until the address is verified, checking an agency's staff list would tell a stranger who is an investigator (rule 127).
     agency = None if registration.is_unproven else registration.applicant.agency_name
     is_listed = agency is not None and await agencies.is_listed(tx, agency, registration.email)
-    may_be_listed = agency is not None and not is_listed and registration.verified_at is not None
+    may_be_listed_elsewhere = agency is not None and not is_listed and registration.verified_at is not None
     return Facts(
         is_verified=registration.verified_at is not None,
         documents=await documents.latest(tx, registration.registration_id),
         is_supervisor_approved=any(link.state == "approved" and link.is_supervisor_active for link in links),
         is_listed=is_listed,
-        listed_by=await agencies.listing(tx, registration.email) if may_be_listed else (),
+        listed_by=await agencies.listing(tx, registration.email) if may_be_listed_elsewhere else (),
         is_authorised=registration.authorised_at is not None,
         has_open_question=await registrations.has_open_question(tx, registration.registration_id),
     )
 
 
 async def save(context: AnyContext, changed: Registration, *, has_new_request: bool = False) -> Registration:
-    """Store a changed registration with its new state. E-mail the applicant if documents are missing now (rule 14).
+    """Store a changed registration with its new state. Email the applicant if documents are missing now (rule 14).
 
     Args:
         context: the context of the message.
@@ -84,17 +89,19 @@ async def save(context: AnyContext, changed: Registration, *, has_new_request: b
     Raises:
         Conflict: the registration changed since it was read. The message is handled again.
     """
-    facts, role = await facts_of(context.tx, changed), role_of(context, changed)
-    state = state_of(facts, role)
-    is_new = state != changed.state
-    begins_now = is_new or (has_new_request and state not in WAITS_ON_PROGRAMME)
-    saved = replace(changed, state=state, state_since=context.now if begins_now else changed.state_since)
+    progress = await facts_of(context.tx, changed)
+    role = role_of(context, changed)
+    state = state_of(progress, role)
+    has_state_changed = state != changed.state
+    restarts_clock = has_state_changed or (has_new_request and state not in WAITS_ON_PROGRAMME)
+    saved = replace(changed, state=state, state_since=context.now if restarts_clock else changed.state_since)
     if not await registrations.save(context.tx, saved):
         raise Conflict("The registration changed at the same time.")
     saved = replace(saved, revision=saved.revision + 1)
-    if state == "documents" and (is_new or has_new_request):
-        asked = [link for link in await delegates.links(context.tx, saved.registration_id) if link.state == "asked"]
-        notices.documents_wanted(context, saved, facts, role, asked)
+    if state == "documents" and (has_state_changed or has_new_request):
+        links = await delegates.links(context.tx, saved.registration_id)
+        pending_links = [link for link in links if link.state == "asked"]
+        notices.documents_wanted(context, saved, progress, role, pending_links)
     return saved
 
 
