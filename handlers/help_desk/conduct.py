@@ -1,4 +1,9 @@
-"""Handle misconduct cases, from the report to the outcome (rules 25, 64)."""
+"""Handle misconduct cases, from the complaint to the outcome (rules 25, 64).
+
+A case is opened by a complaint that someone misused the system. Each later action is stored as a step: a note, a
+referral to an outside agency, or the outcome that closes the case. People know a case by its ``reference`` number. An
+email's ``occasion`` is its deduplication key.
+"""
 
 from __future__ import annotations
 
@@ -20,31 +25,40 @@ UNKNOWN: Final = Defer("case_unknown", "No case of this id has been reported.")
 
 @handles(ConductReported)
 async def reported(context: HandlerContext[ConductReported]) -> Done:
-    """Open a case and e-mail the administrators at once. The e-mail does not contain the report (rules 25, 27)."""
+    """Open a case and email the administrators at once. The email does not contain the report (rules 25, 27)."""
     message = context.message
     report = Report(
-        message.case_id, message.what, message.text, await _reported_account(context), message.reporter_name,
-        message.reporter_email, account_email=message.account_email,
-    )  # fmt: skip
+        message.case_id,
+        message.what,
+        message.text,
+        await _find_accused_account_id(context),
+        message.reporter_name,
+        message.reporter_email,
+        account_email=message.account_email,
+    )
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq)
     if case is None:
         raise Refuse("case_exists", "A case of this id was reported already.", field="case_id")
     await announce_case(context, case)
+    # ``brings`` wakes the messages about this case that arrived before it existed.
     return Done({"reference": case.reference}, brings=(f"case_id:{case.case_id}",))
 
 
-async def _reported_account(context: HandlerContext[ConductReported]) -> str | None:
+async def _find_accused_account_id(context: HandlerContext[ConductReported]) -> str | None:
     """Return the account that the report names. For an address, that is its open account, or else its latest one."""
     message = context.message
     if message.account_id is not None or message.account_email is None:
         return message.account_id
-    known = await addresses.accounts_of(context.tx, message.account_email)
-    return max(known, key=lambda one: one.is_present).account_id if known else None
+    candidates = await addresses.accounts_of(context.tx, message.account_email)
+    if not candidates:
+        return None
+    # The accounts come newest first, and ``is_present`` marks the one that has the address now.
+    return max(candidates, key=lambda account: account.is_present).account_id
 
 
 @handles(ConductReferred)
 async def referred(context: HandlerContext[ConductReferred]) -> Done:
-    """Refer a case to an agency. The e-mail to it has no details (rules 27, 64)."""
+    """Refer a case to an agency. The email to it has no details (rules 27, 64)."""
     message = context.message
     case = await _store_step(context, "referred", message.reason, agency=message.agency, email=message.agency_email)
     context.notify(
@@ -73,7 +87,7 @@ async def outcome_recorded(context: HandlerContext[ConductOutcomeRecorded]) -> D
 
 
 async def _store_step(
-    context: HandlerContext[Any], act: Act, text: str | None, *, agency: str | None = None, email: str | None = None
+    context: HandlerContext[Any], action: Act, text: str | None, *, agency: str | None = None, email: str | None = None
 ) -> Case:
     """Store a step of the case, and return the case after it.
 
@@ -85,9 +99,9 @@ async def _store_step(
     case = await conduct.get(context.tx, message.case_id)
     if case is None:
         raise UNKNOWN
-    to = NEXT_OF_CASE[case.state][act]
-    if isinstance(to, Refuse):
-        raise to
-    step = Step(act, message.actor, context.now, context.seq, text, agency, email)
-    outcome = message.outcome if act == "outcome_recorded" else None
-    return await conduct.store_step(context.tx, replace(case, state=to), step, outcome=outcome)
+    next_state = NEXT_OF_CASE[case.state][action]
+    if isinstance(next_state, Refuse):
+        raise next_state
+    step = Step(action, message.actor, context.now, context.seq, text, agency, email)
+    outcome = message.outcome if action == "outcome_recorded" else None
+    return await conduct.store_step(context.tx, replace(case, state=next_state), step, outcome=outcome)

@@ -1,4 +1,10 @@
-"""Tickets past their target and cases of conduct without an outcome (rules 25, 74)."""
+"""Build the sections of the administrators' daily digest email that cover tickets and misconduct cases (rules 25, 74).
+
+A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
+link to. ``needs_you=False`` marks a section as informational. A "target" is a ticket's deadline for the first response
+or for the resolution. The portal shows the same sections, and then ``context.reader`` is the administrator who is
+viewing them.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +16,13 @@ from store.help_desk import conduct, ticket_targets, tickets
 
 @digest_section(70, "Late tickets", "Answer or solve each one, or escalate it.", page="admin_ticket")
 async def tickets_past_target(context: DigestContext) -> Rows:
-    """Return the targets that were over when the day began and are not kept, the longest over first (rule 74)."""
+    """Return the targets that were overdue when the day began and are still not met, most overdue first (rule 74)."""
     pages = ticket_targets.missed(context.tx, context.policy.day_begins(context.today))
     return await rows_of(
         pages,
-        lambda one: Entry(
-            f"{one.category}: {one.what} was due on {day_text(context.policy.local_date(one.due_at))}", one.number
+        lambda target: Entry(
+            f"{target.category}: {target.what} was due on {day_text(context.policy.local_date(target.due_at))}",
+            target.number,
         ),
     )
 
@@ -28,7 +35,7 @@ async def tickets_past_target(context: DigestContext) -> Rows:
     needs_you=False,
 )
 async def tickets_opened(context: DigestContext) -> Rows:
-    """Return the new medium and low tickets that have no answer. There was no e-mail about them (rule 74)."""
+    """Return the new medium and low tickets that have no answer. There was no email about them (rule 74)."""
     since, until = context.since_last
     opened = await tickets.opened_since(context.tx, since, until)
     return first_rows([Entry(category, number) for number, category in opened])
@@ -43,7 +50,7 @@ async def tickets_opened(context: DigestContext) -> Rows:
 async def conduct_open(context: DigestContext) -> Rows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
     cases = [case async for page in conduct.open_cases(context.tx) for case in page]
-    return await _cases(
+    return await _build_case_rows(
         context, [(case.reference, f"{case.state}, reported {context.ago(case.reported_at)}") for case in cases]
     )
 
@@ -56,14 +63,20 @@ async def conduct_open(context: DigestContext) -> Rows:
     needs_you=False,
 )
 async def conduct_closed(context: DigestContext) -> Rows:
-    """Return the newly closed cases. One that names an administrator only in its text is open to that administrator."""
-    return await _cases(context, await conduct.closed_between(context.tx, *context.since_last))
+    """Return the cases closed since the last digest.
+
+    They need a second look, because an administrator who is named only in the text of a complaint can close it.
+    """
+    return await _build_case_rows(context, await conduct.closed_between(context.tx, *context.since_last))
 
 
-async def _cases(context: DigestContext, cases: list[tuple[str, str]]) -> Rows:
-    """Return a row for each reference and text. The reader may neither read nor end a case about themselves (rule 25)."""
-    rows, reader = [], context.reader
+async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]]) -> Rows:
+    """Return a row for each case reference and text, except for cases about the reader, who may not see them (rule 25)."""
+    rows = []
     for reference, text in cases:
-        if not (reader and await is_about(context, reader, *await conduct.person_by_reference(context.tx, reference))):
-            rows.append(Entry(text, reference, name=f"Report {reference}"))
+        if context.reader:
+            accused_id, accused_email = await conduct.person_by_reference(context.tx, reference)
+            if await is_about(context, context.reader, accused_id, accused_email):
+                continue
+        rows.append(Entry(text, reference, name=f"Report {reference}"))
     return first_rows(rows)

@@ -1,4 +1,8 @@
-"""The steps of tickets and misconduct cases: which state follows, or why a step is not allowed (rules 25, 64, 73 to 75)."""
+"""Define the state machines of help desk tickets and misconduct cases (rules 25, 64, 73 to 75).
+
+Each table maps a state and an action (``Act``) to the next state, or to the refusal that explains why the action is not
+allowed.
+"""
 
 from __future__ import annotations
 
@@ -21,15 +25,16 @@ NOT_RESOLVED = Refuse("ticket_not_resolved", "A ticket is resolved before it is 
 CASE_IS_CLOSED = Refuse("case_closed", "The case has its outcome; only notes are added to it.", field="case_id")
 
 
-def _row(otherwise: State | Refuse, **steps: State | Refuse) -> Mapping[Act, State | Refuse]:
-    acts: tuple[Act, ...] = get_args(Act)
-    return MappingProxyType({act: steps.get(act, otherwise) for act in acts})
+def _build_transitions(otherwise: State | Refuse, **exceptions: State | Refuse) -> Mapping[Act, State | Refuse]:
+    """Return the result of every action in one state. Actions without a keyword argument lead to ``otherwise``."""
+    actions: tuple[Act, ...] = get_args(Act)
+    return MappingProxyType({act: exceptions.get(act, otherwise) for act in actions})
 
 
 NEXT: Final[Mapping[State, Mapping[Act, State | Refuse]]] = MappingProxyType({
-    "open": _row("open", resolved="resolved", closed=NOT_RESOLVED, reopened=IS_OPEN),
-    "resolved": _row(IS_RESOLVED, answered="resolved", closed="closed", reopened="open", reply_received="open"),
-    "closed": _row(IS_CLOSED, reopened="open"),
+    "open": _build_transitions("open", resolved="resolved", closed=NOT_RESOLVED, reopened=IS_OPEN),
+    "resolved": _build_transitions(IS_RESOLVED, answered="resolved", closed="closed", reopened="open", reply_received="open"),
+    "closed": _build_transitions(IS_CLOSED, reopened="open"),
 })  # fmt: skip
 """The state of a ticket after each step. A reply of the requester reopens a resolved ticket, but not a closed one."""
 
@@ -43,14 +48,14 @@ NEXT_OF_CASE: Final[Mapping[CaseState, Mapping[CaseAct, CaseState | Refuse]]] = 
 
 def next_state(ticket: Ticket, act: Act, today: date, policy: Policy) -> State | Refuse:
     """Return the state of a ticket after a step today, or why the step is not allowed."""
-    to = NEXT[ticket.state][act]
-    if to == "open" and ticket.ended_at is not None and today > reopen_until(ticket.ended_at, policy):
+    new_state = NEXT[ticket.state][act]
+    if new_state == "open" and ticket.ended_at is not None and today > reopen_until(ticket.ended_at, policy):
         return Refuse(
             "reopening_over",
             f"A ticket is reopened within {policy.ticket_reopen_days} days of its end; open a new one (rule 75).",
             field="ticket_id",
         )
-    return to
+    return new_state
 
 
 def reopen_until(ended_at: datetime, policy: Policy) -> date:

@@ -1,4 +1,8 @@
-"""Report broker users that send without permission, and warn of tickets that are late (rules 25, 61, 71, 74)."""
+"""Scheduled jobs ("sweeps") that report unauthorized senders and warn about late tickets (rules 25, 61, 71, 74).
+
+A "target" is a ticket's deadline for the first response or for the resolution. A job reads outside the write
+transaction: ``change`` queues a function to run in the next write transaction, and ``yield`` lets the scheduler commit.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +23,10 @@ from store.messaging import dead_letters
 @every(minutes=5, is_for_staff=True)
 async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     """Open a misconduct case if a sender keeps sending messages that it may not send (rules 25, 61)."""
-    since, least = context.policy.day_begins(context.today), context.policy.authorisation_failures_max
-    for sender, number in (await dead_letters.unauthorised(context.tx, since=since, least=least)).items():
-        text = f"{number} messages were not authorized today. Their broker user: {sender}."
+    since = context.policy.day_begins(context.today)
+    threshold = context.policy.authorisation_failures_max
+    for sender, failure_count in (await dead_letters.unauthorised(context.tx, since=since, least=threshold)).items():
+        text = f"{failure_count} messages were not authorized today. Their broker user: {sender}."
         await change(
             context, partial(raise_case, what="unauthorised_use", ground="not_authorised", about=sender, text=text)
         )
@@ -32,28 +37,33 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
     """Tell administrators, and for critical tickets the person on call, when a target is near or missed."""
     async for page in due_notices(context.tx, context.now):
-        administrators, on_call = await administrators_to_tell(context), await on_call_to_tell(context)
+        administrators = await administrators_to_tell(context)
+        on_call = await on_call_to_tell(context)
         for target, next_notice_at in page:
-            people = [*administrators, *on_call] if target.category == "critical" else administrators
-            await change(context, partial(_tell, target=target, next_notice_at=next_notice_at, people=people))
+            recipients = [*administrators, *on_call] if target.category == "critical" else administrators
+            await change(
+                context, partial(_notify_once, target=target, next_notice_at=next_notice_at, recipients=recipients)
+            )
         yield
 
 
-async def _tell(context: Context, target: TargetNotice, next_notice_at: datetime, people: list[str]) -> None:
+async def _notify_once(context: Context, target: TargetNotice, next_notice_at: datetime, recipients: list[str]) -> None:
+    """Email each recipient, unless another scheduler has already claimed this notification."""
     if await take_notice(context.tx, target, next_notice_at, context.now):
-        for person in dict.fromkeys(people):
-            _notify(context, target, person)
+        for recipient in dict.fromkeys(recipients):
+            _send_target_email(context, target, recipient)
 
 
-def _notify(context: Context, target: TargetNotice, person: str) -> None:
-    facts = {
+def _send_target_email(context: Context, target: TargetNotice, recipient: str) -> None:
+    template_vars = {
         "number": target.number,
         "category": category_name(target.category),
         "target": target.what,
         "due_at_text": moment_text(target.due_at, context.policy),
     }
+    # This is the deduplication key. ``period`` increases when targets restart, and ``what`` is response or resolution.
     occasion = f"{target.number}:{target.period}:{target.what}"
     if target.due_at <= context.now:
-        context.notify("ticket.target_missed", person, facts, occasion=occasion)
+        context.notify("ticket.target_missed", recipient, template_vars, occasion=occasion)
     else:
-        context.notify("ticket.target_warning", person, facts, occasion=occasion)
+        context.notify("ticket.target_warning", recipient, template_vars, occasion=occasion)

@@ -1,7 +1,7 @@
-"""Compute when a ticket must be answered and solved (rules 71, 72).
+"""Compute a ticket's targets: the deadlines for the first response and for the resolution (rules 71, 72).
 
-Only the time counts in which the help desk is open: Monday to Friday, 8:00 to 17:00, without holidays. A business day is as long
-as one such day. So two business days from Monday 15:00 end on Wednesday 15:00. For critical tickets all time counts.
+Only business hours count: Monday to Friday, 8:00 to 17:00, except holidays. One business day equals the opening hours
+of one day, so two business days from Monday 15:00 end on Wednesday 15:00. For critical tickets, the clock never stops.
 """
 
 from __future__ import annotations
@@ -17,33 +17,37 @@ from store.help_desk.ticket_targets import TargetName, TargetTimes
 
 def promise(what: TargetName, category: Category, since: datetime, policy: Policy) -> TargetTimes:
     """Return when to warn of a target, and when it is missed (rules 71, 74)."""
-    target = (policy.ticket_response if what == "response" else policy.ticket_resolution).of(category)
+    targets = policy.ticket_response if what == "response" else policy.ticket_resolution
+    target = targets.of(category)
     if category == "critical":
-        whole = target.as_time(timedelta(days=1))
-        return TargetTimes(since + _until_warning(whole, policy), since + whole)
-    whole = target.as_time(_help_desk_day(policy))
-    return TargetTimes(add_open_time(since, _until_warning(whole, policy), policy), add_open_time(since, whole, policy))
+        allowed_time = target.as_time(timedelta(days=1))
+        return TargetTimes(since + _time_before_warning(allowed_time, policy), since + allowed_time)
+    allowed_time = target.as_time(_business_day_length(policy))
+    warn_at = add_open_time(since, _time_before_warning(allowed_time, policy), policy)
+    due_at = add_open_time(since, allowed_time, policy)
+    return TargetTimes(warn_at, due_at)
 
 
 def add_open_time(start: datetime, duration: timedelta, policy: Policy) -> datetime:
-    """Return the moment, in UTC, when the help desk was open for a time since the start."""
-    left, moment = duration, start.astimezone(UTC)
-    if left <= timedelta(0):
-        return moment
-    for opens_at, closes_at in _open_hours(moment, policy):
-        begins_at = max(opens_at, moment)
-        if closes_at - begins_at >= left:
-            return begins_at + left
-        left -= closes_at - begins_at
+    """Return the time, in UTC, at which the help desk has been open for ``duration`` since ``start``."""
+    remaining = duration
+    start_utc = start.astimezone(UTC)
+    if remaining <= timedelta(0):
+        return start_utc
+    for opens_at, closes_at in _open_hours(start_utc, policy):
+        begins_at = max(opens_at, start_utc)
+        if closes_at - begins_at >= remaining:
+            return begins_at + remaining
+        remaining -= closes_at - begins_at
     raise AssertionError("The help desk always opens again.")
 
 
-def _until_warning(whole: timedelta, policy: Policy) -> timedelta:
-    return whole * policy.ticket_warning_percent / 100
+def _time_before_warning(allowed_time: timedelta, policy: Policy) -> timedelta:
+    return allowed_time * policy.ticket_warning_percent / 100
 
 
-def _help_desk_day(policy: Policy) -> timedelta:
-    day = date(2000, 1, 1)
+def _business_day_length(policy: Policy) -> timedelta:
+    day = date(2000, 1, 1)  # any date will do, but times of day cannot be subtracted without one
     return datetime.combine(day, policy.help_desk_closes) - datetime.combine(day, policy.help_desk_opens)
 
 

@@ -1,7 +1,8 @@
-"""Business days, the hours of the help desk, and dates in e-mails (rules 40, 72)."""
+"""Compute business days and help desk hours, and format dates, durations and counts for people (rules 40, 72)."""
 
 from __future__ import annotations
 
+from calendar import SATURDAY
 from collections.abc import Iterable
 from datetime import date, datetime, timedelta
 from typing import TypeVar
@@ -12,8 +13,8 @@ K = TypeVar("K")
 
 
 def is_business_day(day: date, policy: Policy) -> bool:
-    """Return whether a day is no weekend, no state holiday and no closing day of the programme."""
-    return day.weekday() < 5 and day not in policy.holidays and day not in policy.closing_days
+    """Return whether a day is no weekend, no state holiday and no closing day of the program."""
+    return day.weekday() < SATURDAY and day not in policy.holidays and day not in policy.closing_days
 
 
 def next_business_day(day: date, policy: Policy) -> date:
@@ -26,30 +27,30 @@ def next_business_day(day: date, policy: Policy) -> date:
 
 def help_desk_is_open(moment: datetime, policy: Policy) -> bool:
     """Return whether the help desk is open at this moment (rule 72)."""
-    here = moment.astimezone(policy.zone)
-    is_in_hours = policy.help_desk_opens <= here.time() < policy.help_desk_closes
-    return is_in_hours and is_business_day(here.date(), policy)
+    local_time = moment.astimezone(policy.zone)
+    is_in_hours = policy.help_desk_opens <= local_time.time() < policy.help_desk_closes
+    return is_in_hours and is_business_day(local_time.date(), policy)
 
 
 def next_opening(moment: datetime, policy: Policy) -> datetime | None:
     """Return when the help desk opens next, or None if it is open (rule 74)."""
     if help_desk_is_open(moment, policy):
         return None
-    here = moment.astimezone(policy.zone)
-    day = here.date()
-    if not (is_business_day(day, policy) and here.time() < policy.help_desk_opens):
+    local_time = moment.astimezone(policy.zone)
+    day = local_time.date()
+    if not (is_business_day(day, policy) and local_time.time() < policy.help_desk_opens):
         day = next_business_day(day, policy)
     return datetime.combine(day, policy.help_desk_opens, tzinfo=policy.zone)
 
 
 def moment_text(moment: datetime, policy: Policy) -> str:
-    """Return a moment as e-mails show it: ``Monday, June 15, 2026, 11:00 AM EDT``."""
-    here = moment.astimezone(policy.zone)
-    return f"{day_text(here)}, {here:%-I:%M %p %Z}"
+    """Return a moment as emails show it: ``Monday, June 15, 2026, 11:00 AM EDT``."""
+    local_time = moment.astimezone(policy.zone)
+    return f"{day_text(local_time)}, {local_time:%-I:%M %p %Z}"
 
 
 def day_text(day: date) -> str:
-    """Return a day as e-mails show it: ``Monday, June 15, 2026``."""
+    """Return a day as emails show it: ``Monday, June 15, 2026``."""
     return f"{day:%A, %B %-d, %Y}"
 
 
@@ -70,7 +71,7 @@ def _describe_period(first_day: date, last_day: date) -> str:
     return f"{first_day:%B %-d, %Y} to {last_text}"
 
 
-# How people read lengths of time and numbers.
+# Durations and counts for display.
 
 
 def age(since: datetime | None, now: datetime) -> str:
@@ -95,13 +96,16 @@ def span(length: timedelta) -> str:
 
 def counted(number: int, thing: str, things: str = "") -> str:
     """Return a number with its noun: ``1 attempt``, ``2 attempts``."""
-    return f"{number:,} {thing if number == 1 else things or f'{thing}s'}"
+    if number == 1:
+        return f"{number:,} {thing}"
+    plural_noun = things or f"{thing}s"
+    return f"{number:,} {plural_noun}"
 
 
 def earliest_days(days: Iterable[tuple[K, str]]) -> dict[K, str]:
-    """Return the first day of each key."""
-    first: dict[K, str] = {}
+    """Return the earliest ISO 8601 date for each key."""
+    earliest_by_key: dict[K, str] = {}
     for key, day in days:
-        if day < first.setdefault(key, day):
-            first[key] = day
-    return first
+        if day < earliest_by_key.setdefault(key, day):
+            earliest_by_key[key] = day
+    return earliest_by_key

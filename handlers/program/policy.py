@@ -1,4 +1,8 @@
-"""The numbers of the rules. The defaults come from the manual. A site changes them with settings."""
+"""Define the policy: all limits, deadlines and switches of the business rules, which a site can change through settings.
+
+The defaults come from the program's manual. The rule numbers refer to the project's list of business rules, and IDs
+such as F02 or R21 name the validation checks of submitted files and records.
+"""
 
 from __future__ import annotations
 
@@ -325,23 +329,23 @@ class Policy(BaseModel):
 
     @field_validator("check_severities", mode="before")
     @classmethod
-    def _severities_can_be_set(cls, given: object) -> object:
+    def _severities_can_be_set(cls, value: object) -> object:
         """Check all severities together, so that all errors are reported at once."""
-        if isinstance(given, Mapping) and (faults := severity_faults(given)):
-            raise ValueError("; ".join(faults))
-        return given
+        if isinstance(value, Mapping) and (errors := severity_faults(value)):
+            raise ValueError("; ".join(errors))
+        return value
 
     @field_validator("begins_on", mode="before")
     @classmethod
-    def _empty_is_no_day(cls, given: object) -> object:
-        return None if given == "" else given
+    def _empty_is_no_day(cls, value: object) -> object:
+        return None if value == "" else value
 
     @field_validator("asap_versions")
     @classmethod
-    def _versions_are_known(cls, given: frozenset[str]) -> frozenset[str]:
-        if given - set(VERSIONS):
+    def _versions_are_known(cls, value: frozenset[str]) -> frozenset[str]:
+        if value - set(VERSIONS):
             raise ValueError(f"must be some of {', '.join(VERSIONS)}")
-        return given
+        return value
 
     @model_validator(mode="after")
     def _help_desk_has_hours(self) -> Policy:
@@ -351,13 +355,14 @@ class Policy(BaseModel):
 
     @property
     def zone(self) -> ZoneInfo:
-        """Return the programme's time zone."""
+        """Return the program's time zone."""
         return ZoneInfo(self.time_zone)
 
     @cached_property
     def holidays(self) -> HolidayBase:
         """Return the holidays of the state. Each year is computed when it is first needed."""
-        # The package ``holidays.countries`` would import 250 countries. Without its code, the import takes only the one we need.
+        # Importing ``holidays.countries`` would load 250 countries. Registering it as an empty package skips its
+        # ``__init__``, so that only the module for the US is loaded.
         package = find_spec("holidays.countries")
         assert package is not None
         sys.modules.setdefault(package.name, module_from_spec(package))
@@ -371,7 +376,7 @@ class Policy(BaseModel):
 
     @property
     def first_day(self) -> date:
-        """The first day of duty. Without one, every day has its duties."""
+        """The first day on which deadlines apply, after a cutover from another system. Without one, they always apply."""
         return self.begins_on or date.min
 
     @property
@@ -380,9 +385,9 @@ class Policy(BaseModel):
         return not self.model_fields_set.isdisjoint({"review_reminder_days", "review_overdue_days"})
 
     def day_begins(self, day: date) -> datetime:
-        """Return the moment when a calendar day begins in the programme's time zone."""
+        """Return the moment when a calendar day begins in the program's time zone."""
         return datetime.combine(day, time.min, tzinfo=self.zone)
 
     def local_date(self, moment: datetime) -> date:
-        """Return the calendar day of a moment in the programme's time zone."""
+        """Return the calendar day of a moment in the program's time zone."""
         return moment.astimezone(self.zone).date()

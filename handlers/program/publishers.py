@@ -1,9 +1,13 @@
-"""Check which messages a broker user may send, and for which people (rule 61). Both tables are settings.
+"""Check which messages a broker user may send, and on behalf of which groups of people (rule 61).
 
-The first table also gives the broker's own topic permissions, so RabbitMQ stops a forbidden message at once. A message can
-still get here by an older permission or a replay. Then it is refused here.
+A "kind" is a message type, such as ``registration.submitted``. Two settings hold the permissions: ``PMP_PUBLISHERS``
+lists the kinds for each broker user, and ``PMP_SPEAKS_FOR`` lists the groups, such as applicants or administrators.
 
-The users that ``pmp publishers add`` made are in the store. They may only report for dispensers.
+The first setting also becomes the broker's topic permissions, so RabbitMQ stops a forbidden message right away. A
+message can still arrive through an older permission or a replay, and is then refused here.
+
+"Added" users were created with ``pmp publishers add``. They are stored in the database instead of the settings, and may
+only submit dispensing data.
 """
 
 from __future__ import annotations
@@ -21,18 +25,18 @@ from messages.message import GROUPS, Message, kinds
 
 ADDED_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
 """The name of an added user. It has no dot, because the user ``a`` owns the queues ``a.…``."""
-_ADDED_FAMILY: Final = "dispensation."
-_OF_SERVERS: Final = "dispensation.uploads_delayed"
-"""It calls an operator, which no pharmacy may do."""
+_ADDED_USER_PREFIX: Final = "dispensation."
+_SERVER_ONLY_KIND: Final = "dispensation.uploads_delayed"
+"""This kind alerts an operator, which no pharmacy may do."""
 
 
 def added_kinds() -> tuple[str, ...]:
     """Return the kinds that an added user may send."""
-    return tuple(kind for kind in kinds() if _is_for_added(kind))
+    return tuple(kind for kind in kinds() if _is_allowed_for_added_users(kind))
 
 
-def _is_for_added(kind: str) -> bool:
-    return kind.startswith(_ADDED_FAMILY) and kind != _OF_SERVERS
+def _is_allowed_for_added_users(kind: str) -> bool:
+    return kind.startswith(_ADDED_USER_PREFIX) and kind != _SERVER_ONLY_KIND
 
 
 class Publishers:
@@ -41,7 +45,7 @@ class Publishers:
     Args:
         allowed: broker user → kinds, by name, or as ``registration.*``, or ``*``, which leaves out ``import.*``.
         speaks_for: broker user → groups. An empty list means nobody.
-        legacy: broker users who may still use the old sealing, and queues for answers that RabbitMQ named.
+        legacy: broker users who may still use the old format of encrypted secrets, and server-named reply queues.
 
     Raises:
         Misconfigured: a pattern names no kind, or the groups of a user are missing.
@@ -54,17 +58,15 @@ class Publishers:
         legacy: Collection[str] = (),
     ) -> None:
         self.legacy = frozenset(legacy)
-        for user, patterns in allowed.items():
-            if user == UNKNOWN_SENDER:
-                raise Misconfigured(f"PMP_PUBLISHERS: {user} is no broker user: RabbitMQ does not check it.")
-            for pattern in patterns:
-                if not any(_names(pattern, kind) for kind in kinds()):
-                    raise Misconfigured(f"PMP_PUBLISHERS: no kind is named {pattern} (publisher {user}).")
+        _validate_patterns(allowed)
         self._allowed = MappingProxyType(dict(allowed))
         self._speaks_for = MappingProxyType({user: frozenset(groups) for user, groups in (speaks_for or {}).items()})
-        self._is_in_table = lru_cache(maxsize=1000)(self._matches)  # each message asks
+        self._is_configured_kind_cached = lru_cache(maxsize=1000)(
+            self._is_configured_kind
+        )  # this is called for every message
         self._added: set[str] = set()
-        if missing := [user for user in allowed if user not in self._speaks_for and self._needs_groups(user)]:
+        missing = [user for user in allowed if user not in self._speaks_for and self._needs_groups(user)]
+        if missing:
             raise Misconfigured(
                 f"PMP_SPEAKS_FOR does not say for whom these broker users may speak: {', '.join(missing)}. "
                 f'Example: PMP_SPEAKS_FOR={{"{missing[0]}": ["applicants", "account_holders"]}}. '
@@ -82,11 +84,11 @@ class Publishers:
         return user in self._allowed or user in self._added
 
     def may_be_added(self, users: Iterable[str]) -> set[str]:
-        """Return those of these broker users about which only the store can tell."""
+        """Return the broker users that are not in the settings but could be added ones, so the database must be asked."""
         return {user for user in users if user not in self._allowed and ADDED_NAME.fullmatch(user)}
 
     def learn(self, asked: set[str], added: set[str]) -> None:
-        """Note which of the users that the store was asked about are added ones now."""
+        """Update the cache of added users: ``asked`` were looked up in the database, and ``added`` were found there."""
         self._added = (self._added - asked) | added
 
     def kinds_of(self, user: str) -> tuple[str, ...]:
@@ -94,7 +96,8 @@ class Publishers:
         return tuple(
             kind
             for kind, model in kinds().items()
-            if self._may_send(user, kind) and any(self._may_speak_for(user, group) for group in _groups_of(model))
+            if self._may_send(user, kind)
+            and any(self._may_speak_for(user, group) for group in _list_acting_groups(model))
         )
 
     def check(self, envelope: Envelope) -> None:
@@ -110,7 +113,8 @@ class Publishers:
         if not self._may_send(envelope.sender, envelope.kind):
             if envelope.sender in self._added:
                 raise NotAuthorised(
-                    f"This sender may send only {_ADDED_FAMILY}*, without {_OF_SERVERS} (rule 61).", field="type"
+                    f"This sender may send only {_ADDED_USER_PREFIX}*, without {_SERVER_ONLY_KIND} (rule 61).",
+                    field="type",
                 )
             raise NotAuthorised(
                 "This sender may not send messages of this kind (rule 61). "
@@ -124,7 +128,8 @@ class Publishers:
         Raises:
             NotAuthorised: the sender may not speak for that person's group.
         """
-        if not (field := message.acting):
+        field = message.acting  # the name of the field that identifies the acting person, if there is one
+        if not field:
             return
         group = message.acted_by[field]
         if not self._may_speak_for(sender, group):
@@ -135,24 +140,37 @@ class Publishers:
             )
 
     def _may_send(self, user: str, kind: str) -> bool:
-        return _is_for_added(kind) if user in self._added else self._is_in_table(user, kind)
+        return _is_allowed_for_added_users(kind) if user in self._added else self._is_configured_kind_cached(user, kind)
 
     def _may_speak_for(self, user: str, group: str) -> bool:
         return group == "anyone" or group in self._speaks_for.get(user, ())
 
     def _needs_groups(self, user: str) -> bool:
-        return any(self._may_send(user, kind) and _groups_of(model) - {"anyone"} for kind, model in kinds().items())
+        """Return whether the user may send any kind that is sent on behalf of a person."""
+        return any(
+            self._may_send(user, kind) and _list_acting_groups(model) - {"anyone"} for kind, model in kinds().items()
+        )
 
-    def _matches(self, user: str, kind: str) -> bool:
-        return any(_names(pattern, kind) for pattern in self._allowed.get(user, ()))
+    def _is_configured_kind(self, user: str, kind: str) -> bool:
+        return any(_pattern_matches(pattern, kind) for pattern in self._allowed.get(user, ()))
 
 
-def _groups_of(model: type[Message]) -> set[str]:
-    """Return the groups of which a sender must speak for one to send this kind."""
+def _validate_patterns(allowed: Mapping[str, Collection[str]]) -> None:
+    """Reject the placeholder for unknown senders as a user name, and any pattern that matches no kind."""
+    for user, patterns in allowed.items():
+        if user == UNKNOWN_SENDER:
+            raise Misconfigured(f"PMP_PUBLISHERS: {user} is no broker user: RabbitMQ does not check it.")
+        for pattern in patterns:
+            if not any(_pattern_matches(pattern, kind) for kind in kinds()):
+                raise Misconfigured(f"PMP_PUBLISHERS: no kind is named {pattern} (publisher {user}).")
+
+
+def _list_acting_groups(model: type[Message]) -> set[str]:
+    """Return the groups on whose behalf a kind is sent. A sender needs permission for at least one of them."""
     return {"anyone"} if model.sender_may_act or not model.acted_by else set(model.acted_by.values())
 
 
-def _names(pattern: str, kind: str) -> bool:
+def _pattern_matches(pattern: str, kind: str) -> bool:
     """Return whether a pattern includes a kind. An import creates approved accounts, so its family must be spelled out."""
     return fnmatchcase(kind, pattern) and (pattern.startswith("import.") or not kind.startswith("import."))
 

@@ -1,4 +1,8 @@
-"""Read the table of roles in ``roles.toml``: required fields, conditions for the approval, and rights (rules 3–10)."""
+"""Load the user roles from ``roles.toml``: their required fields, conditions for approval, and permissions (rules 3–10).
+
+The file has two tables. ``profile`` defines sets of values, and ``role`` maps each role's name to its profile, so that
+similar roles share one. A site can override values and add roles in a file of its own.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from messages.values.typed import plain_number
 
 Credential = Literal["csp", "dea", "license"]
 History = Literal["treating", "animals", "investigator", "examiner", "administrator", "cards", "none"]
-"""What a role gets to see of patients' histories (rules 94–101)."""
+"""Which kind of patient report a role may see (rules 94–101)."""
 _DASHES = re.compile(r"\s*[-‐‑‒–—―]\s*")
 
 
@@ -32,15 +36,15 @@ class Role(BaseModel):
     profile: str
     group: Literal["Healthcare Professional", "Law Enforcement", "Other", "System Admin"]
     fields: tuple[str, ...]
-    credentials: frozenset[Credential]
-    documents: bool = False
-    supervisor: bool = False
-    agency_list: bool = False
-    training: bool = False
-    authorised: bool = False
-    queries: Literal["yes", "for_supervisor", "with_case", "registry", "no"]
+    credentials: frozenset[Credential]  # the account is suspended when one of these expires (rule 21)
+    documents: bool = False  # approval needs a notarized identity form and a photo ID (rule 4)
+    supervisor: bool = False  # a supervisor must approve before an administrator does (rule 7)
+    agency_list: bool = False  # the applicant must be on their law enforcement agency's list (rule 8)
+    training: bool = False  # full access needs in-person training (rules 8, 9)
+    authorised: bool = False  # the program manager must authorize the applicant (rule 10)
+    queries: Literal["yes", "for_supervisor", "with_case", "registry", "no"]  # whether and how it may look up patients
     history: History = "none"
-    delegates: bool = False
+    delegates: bool = False  # users with this role may supervise delegates (rule 7)
 
     @field_validator("fields")
     @classmethod
@@ -70,25 +74,25 @@ class Role(BaseModel):
 
 
 class Roles:
-    """The programme's roles. A name is found with a hyphen or a dash, in upper or lower case."""
+    """The program's roles. A name is found with a hyphen or a dash, in upper or lower case."""
 
     def __init__(self, roles: Mapping[str, Role]) -> None:
-        self._by_key = {_key(name): role for name, role in roles.items()}
+        self._by_key = {_normalize_name(name): role for name, role in roles.items()}
 
     def __iter__(self) -> Iterator[Role]:
         return iter(self._by_key.values())
 
     def find(self, name: str) -> Role | None:
         """Return the role of this name, or None."""
-        return self._by_key.get(_key(name))
+        return self._by_key.get(_normalize_name(name))
 
     def find_alike(self, name: str) -> Role | None:
         """Return the role of this name, or else the only one that differs from it in punctuation alone."""
         if role := self.find(name):
             return role
         letters = plain_number(name)
-        alike = [role for role in self if plain_number(role.name) == letters]
-        return alike[0] if len(alike) == 1 else None
+        matches = [role for role in self if plain_number(role.name) == letters]
+        return matches[0] if len(matches) == 1 else None
 
     def named(self, name: str) -> Role:
         """Return the role of an account or registration.
@@ -102,14 +106,15 @@ class Roles:
         return role
 
 
-def _key(name: str) -> str:
+def _normalize_name(name: str) -> str:
+    """Return a role's name in lowercase, with single spaces and with every dash written as a hyphen."""
     return _DASHES.sub("-", " ".join(name.split())).casefold()
 
 
 @cache
 def standard_roles() -> Roles:
     """Return the standard roles."""
-    return _roles(tomllib.loads(resources.files("handlers.program").joinpath("roles.toml").read_text("utf-8")))
+    return _build_roles(tomllib.loads(resources.files("handlers.program").joinpath("roles.toml").read_text("utf-8")))
 
 
 def load_roles(file: Path | None) -> Roles:
@@ -122,25 +127,25 @@ def load_roles(file: Path | None) -> Roles:
         return standard_roles()
     standard = tomllib.loads(resources.files("handlers.program").joinpath("roles.toml").read_text("utf-8"))
     try:
-        own = toml_of(file.read_bytes())
+        overrides = toml_of(file.read_bytes())
     except OSError as error:
         raise Misconfigured(f"The table of roles cannot be read: {error.strerror}.") from None
     except Malformed as error:
         raise Misconfigured(f"The table of roles cannot be read. {error.text}") from None
     profiles = dict(standard["profile"])
-    for name, profile in own.get("profile", {}).items():
+    for name, profile in overrides.get("profile", {}).items():
         profiles[name] = {**profiles.get(name, {}), **profile}
-    return _roles({"profile": profiles, "role": {**standard["role"], **own.get("role", {})}})
+    return _build_roles({"profile": profiles, "role": {**standard["role"], **overrides.get("role", {})}})
 
 
-def _roles(table: Mapping[str, Any]) -> Roles:
-    found = {}
+def _build_roles(table: Mapping[str, Any]) -> Roles:
+    roles_by_name = {}
     for name, profile in table["role"].items():
         if profile not in table["profile"]:
             raise Misconfigured(f"The role {name} has a profile that the table of roles does not hold.")
         try:
-            found[name] = Role(name=name, profile=profile, **table["profile"][profile])
+            roles_by_name[name] = Role(name=name, profile=profile, **table["profile"][profile])
         except ValidationError as error:
-            where = ".".join(str(part) for part in error.errors()[0]["loc"])
-            raise Misconfigured(f"The profile {profile} in the table of roles is wrong at {where}.") from None
-    return Roles(found)
+            location = ".".join(str(segment) for segment in error.errors()[0]["loc"])
+            raise Misconfigured(f"The profile {profile} in the table of roles is wrong at {location}.") from None
+    return Roles(roles_by_name)

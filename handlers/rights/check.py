@@ -1,4 +1,10 @@
-"""The one check of rights. It enforces ``rights`` of the message's model before the handler runs."""
+"""Check that the person behind a message has permission to send it, before its handler runs.
+
+Each message model declares its ``rights``. ``acted_by`` lists the fields that can identify the acting person, and
+``acting`` is the one that is set in a given message. For each such field, ``rights.standings`` names the required role,
+which selects a check below. ``rights.never_own`` names a subject, such as ``account``, on which nobody may decide for
+themselves. ``rights.is_query`` marks a request for patient data, whose refusals are recorded.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +21,9 @@ from messages.message import Message
 from messages.rights import Standing
 
 Check = Callable[[AnyContext, str, str], Awaitable[object]]
-"""Takes the acting person and the name of their field. It only reads, and raises ``Refuse`` or ``Defer``."""
+"""Takes the acting person's ID or address and the name of its field. It only reads, and raises ``Refuse`` or ``Defer``."""
 
-_CHECKS: Final[Mapping[Standing, Check | None]] = MappingProxyType({
+_CHECK_BY_REQUIRED_ROLE: Final[Mapping[Standing, Check | None]] = MappingProxyType({
     "anyone": None,
     "applicant": users.check_applicant,
     "applicant_or_user": users.check_applicant_or_user,
@@ -53,20 +59,25 @@ async def check_rights(context: AnyContext) -> None:
     except Refuse as refusal:
         if not message.rights.is_query:
             raise
-        requester, supervisor = getattr(message, message.acting), getattr(message, "on_behalf_of", None)
+        requester = getattr(message, message.acting)
+        supervisor = getattr(message, "on_behalf_of", None)
         raise await note_refusal(context, refusal, requester, supervisor) from None
 
 
 async def check_person(context: AnyContext) -> None:
-    """Check as ``check_rights`` does, but record no refusal."""
+    """Check the acting person's permission without recording a refusal."""
     message = context.message
-    rights, field = message.rights, message.acting
+    rights = message.rights
+    field = message.acting
     person = getattr(message, field) if field else None
     if person is None:  # the sender acts itself, and `Publishers` has checked it
         return
-    if rights.never_own == "registration":  # an applicant is seldom an administrator, and gets the clearer reason
+    # This check comes first, because an applicant is rarely an administrator and "your own registration" is the clearer reason.
+    if rights.never_own == "registration":
         await subjects.check_registration(context, person, field)
-    if (check := _CHECKS[rights.standings[field]]) is not None:
+    required_role = rights.standings[field]
+    check = _CHECK_BY_REQUIRED_ROLE[required_role]
+    if check is not None:
         await check(context, person, field)
     if rights.never_own in subjects.OF_ADMINISTRATORS:
         await subjects.OF_ADMINISTRATORS[rights.never_own](context, person, field)
@@ -78,12 +89,13 @@ def check_declaration(model: type[Message]) -> None:
     Raises:
         Misconfigured: ``rights`` is missing, or does not fit the model.
     """
-    rights, where = model.rights, f"{model.__name__} in messages/{model.family}.py"
+    rights = model.rights
+    model_location = f"{model.__name__} in messages/{model.family}.py"
     if rights is None:
-        raise Misconfigured(f"{where} does not say who may send it. Set `rights = allow(…)`.")
+        raise Misconfigured(f"{model_location} does not say who may send it. Set `rights = allow(…)`.")
     if rights.standings.keys() != model.acted_by.keys():
-        raise Misconfigured(f"`rights` and `acted_by` of {where} must name the same fields.")
-    if unknown := set(rights.standings.values()) - _CHECKS.keys():
-        raise Misconfigured(f"`rights` of {where} names an unknown standing: {', '.join(sorted(unknown))}.")
+        raise Misconfigured(f"`rights` and `acted_by` of {model_location} must name the same fields.")
+    if unknown := set(rights.standings.values()) - _CHECK_BY_REQUIRED_ROLE.keys():
+        raise Misconfigured(f"`rights` of {model_location} names an unknown standing: {', '.join(sorted(unknown))}.")
     if rights.never_own is not None and f"{rights.never_own}_id" not in model.model_fields:
-        raise Misconfigured(f"`never_own` of {where} needs the field {rights.never_own}_id.")
+        raise Misconfigured(f"`never_own` of {model_location} needs the field {rights.never_own}_id.")

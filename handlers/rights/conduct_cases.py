@@ -15,16 +15,18 @@ from store.help_desk.conduct import Case, Report
 async def raise_case(
     context: Context, what: What, *, ground: str, about: str, text: str, account_id: str | None = None
 ) -> bool:
-    """Open a case that the system itself reports. Return False if there is one with the same ground, subject and day.
+    """Open a case that the system itself reports. Return False if one exists with the same ground, subject and day.
 
-    So many events of one kind cause only one case a day. ``ground`` is one word for the event, such as ``query_without_case``.
-    ``about`` is the id of the subject. ``text`` must contain only ids.
+    Many events of one kind therefore cause only one case a day. ``what`` is the category of misconduct, ``ground`` is
+    one word for the event, such as ``query_without_case``, and ``about`` is the subject's ID. ``text`` must contain
+    only IDs, no names.
 
-    A handler that calls this must not refuse the message afterwards, unless the refusal is kept (rules 24, 25).
+    A handler that calls this must not refuse the message afterward, unless the refusal commits its writes (rules 24,
+    25).
     """
-    occasion = f"{ground}:{about}:{context.today.isoformat()}"
-    case_id = f"raised-{sha256(occasion.encode()).hexdigest()[:24]}"
-    report = Report(case_id, what, text, account_id, occasion=occasion)
+    deduplication_key = f"{ground}:{about}:{context.today.isoformat()}"
+    case_id = f"raised-{sha256(deduplication_key.encode()).hexdigest()[:24]}"
+    report = Report(case_id, what, text, account_id, occasion=deduplication_key)
     case = await conduct.insert(context.tx, report, year=context.today.year, now=context.now, seq=context.seq or 0)
     if case is not None:
         await announce_case(context, case)
@@ -32,18 +34,18 @@ async def raise_case(
 
 
 async def announce_case(context: Context, case: Case) -> None:
-    """E-mail the administrators about a new case, and publish it. The e-mail does not contain the report (rule 27)."""
-    facts = {
+    """Email the administrators about a new case, and publish it. The email does not contain the report (rule 27)."""
+    template_vars = {
         "reference": case.reference,
         "reported_at_text": moment_text(case.reported_at, context.policy),
         "kind": WHAT_NAMES[case.what],
     }
     for administrator in await administrators_to_tell(context):
-        context.notify("conduct.reported", administrator, facts, occasion=case.reference)
+        context.notify("conduct.reported", administrator, template_vars, occasion=case.reference)
     publish_step(context, "reported", case)
 
 
 def publish_step(context: Context, act: str, case: Case) -> None:
     """Publish a step of a case."""
-    facts = {"case_id": case.case_id, "reference": case.reference, "what": case.what, "state": case.state}
-    context.publish(f"conduct.{act}", facts)
+    payload = {"case_id": case.case_id, "reference": case.reference, "what": case.what, "state": case.state}
+    context.publish(f"conduct.{act}", payload)

@@ -1,4 +1,10 @@
-"""Check who may ask about patients: the role, a delegate's link, and the case of law enforcement (rules 24, 94–101)."""
+"""Check who may look up patients, based on their role, a delegate's link or a law enforcement case (rules 24, 94–101).
+
+A role's ``queries`` says whether it may look up patients: ``yes``, only ``for_supervisor`` (a delegate), or only
+``with_case`` (law enforcement). Its ``history`` says which kind of patient report it may see. ``examiner`` is a medical
+examiner, and ``cards`` may only verify medical marijuana cards. In each check, ``field`` is the message field that a
+refusal points to.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +28,7 @@ async def reader_of(context: AnyContext, account_id: str, on_behalf_of: str | No
 
 
 async def check_case(context: AnyContext, actor: Actor, sees: History, number: str) -> None:
-    """Return if this role needs no case, or has an open one of this number (rules 8, 24)."""
+    """Refuse an investigator or medical examiner who lacks the training or an open case with this number (rules 8, 24)."""
     if sees not in ("investigator", "examiner"):
         return
     await _check_training(context, actor)
@@ -40,7 +46,8 @@ async def check_reviewer(context: AnyContext, account_id: str, field: str) -> Ac
 
 async def check_investigator(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user whose role has no cases (rule 24)."""
-    if (await actor_of(context, account_id, None, field=field)).role.queries != "with_case":
+    actor = await actor_of(context, account_id, None, field=field)
+    if actor.role.queries != "with_case":
         raise Refuse("no_cases", "This role has no cases.", field=field)
 
 
@@ -56,23 +63,29 @@ async def check_record_reader(context: AnyContext, account_id: str, field: str) 
     actor = await actor_of(context, account_id, context.message.on_behalf_of, field=field)
     if actor.role.queries == "with_case":
         await _check_training(context, actor)
-        number = context.message.case_number
-        if number is None or not await reviews.is_case_active(context.tx, number, account_id, today=context.today):
+        case_number = context.message.case_number
+        if case_number is None or not await reviews.is_case_active(
+            context.tx, case_number, account_id, today=context.today
+        ):
             raise Refuse("no_active_case", "Law enforcement asks with an active case number of its own (rule 24).")
     elif actor.role.queries not in ("yes", "for_supervisor"):
         raise Refuse("no_queries", "This role may not ask for a patient's record.")
 
 
 async def check_history_reader(context: AnyContext, account_id: str, _: str) -> None:
-    """Refuse a user who may not get histories. The handler refuses a request that lacks what its role must give."""
-    actor, sees = await reader_of(context, account_id, getattr(context.message, "on_behalf_of", None))
-    number = getattr(context.message, "case_number", None)
-    if number and (sees != "examiner" or context.message.date_of_death):
-        await check_case(context, actor, sees, number)
+    """Refuse a user who may not get patient reports.
+
+    A missing case number, or a medical examiner's missing date of death, is left to the handler, which gives the
+    clearer refusal.
+    """
+    actor, report_access = await reader_of(context, account_id, getattr(context.message, "on_behalf_of", None))
+    case_number = getattr(context.message, "case_number", None)
+    if case_number and (report_access != "examiner" or context.message.date_of_death):
+        await check_case(context, actor, report_access, case_number)
 
 
 async def check_request_reader(context: AnyContext, account_id: str, field: str) -> None:
-    """Refuse a user who has lost the link or the case of an earlier request. The handler refuses those of others."""
+    """Refuse a user who has lost the link or case behind an earlier request. The handler refuses other users' requests."""
     await active_account(context, account_id, field=field)
     await check_earlier_request(context, account_id, context.message.request_id)
 
@@ -81,9 +94,9 @@ async def check_earlier_request(context: AnyContext, account_id: str, request_id
     """Refuse if the user made this request, or it was made for the user, and its link or case has ended."""
     request = await requests.get(context.tx, request_id)
     if request is not None and account_id in (request.requester_id, request.on_behalf_of):
-        supervisor = request.on_behalf_of if account_id == request.requester_id else ""
-        actor, sees = await reader_of(context, account_id, supervisor or None)
-        await check_case(context, actor, sees, request.case_number)
+        supervisor_id = request.on_behalf_of if account_id == request.requester_id else ""
+        actor, report_access = await reader_of(context, account_id, supervisor_id or None)
+        await check_case(context, actor, report_access, request.case_number)
 
 
 async def _check_training(context: AnyContext, actor: Actor) -> None:

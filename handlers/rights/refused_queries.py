@@ -1,4 +1,4 @@
-"""Record refused queries for patients' records, and open a case if they are repeated (rules 24, 116)."""
+"""Record refused queries for patient data, and open a misconduct case if they are repeated (rules 24, 116)."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ from handlers.outcomes import Refuse
 from handlers.rights.conduct_cases import raise_case
 from store.reviews import reviews
 
-_SUSPICIOUS = frozenset({"no_active_case", "no_queries", "number_of_another"})
-"""Refusals that may be more than a slip. If they are repeated, administrators look into them (rules 24, 25, 116)."""
+_SUSPICIOUS_CODES = frozenset({"no_active_case", "no_queries", "number_of_another"})
+"""Refusals that may be more than a mistake. If they are repeated, administrators investigate (rules 24, 25, 116)."""
 SLIPS = frozenset({
     "field_missing", "no_name", "no_reply_to", "not_a_birth_date", "not_valid", "period_not_possible", "request_exists",
     "too_old",
 })  # fmt: skip
-"""Refusals of a mistyped or malformed question. They are recorded, but give administrators no task."""
-_CASE_REFUSALS, _CASE_DAYS = 3, 7
+"""Refusals of a mistyped or malformed request. They are recorded, but create no task for administrators."""
+_REFUSALS_PER_CASE = 3
+_WINDOW_DAYS = 7
 
 
 async def note_refusal(
@@ -33,13 +34,17 @@ async def note_refusal(
         now=context.now,
         seq=context.seq,
     )
-    if refusal.code in _SUSPICIOUS:
-        since = context.now - timedelta(days=_CASE_DAYS)
-        number = await reviews.refusals_of(context.tx, requester, _SUSPICIOUS, since=since)
-        if number % _CASE_REFUSALS == 0:
+    if refusal.code in _SUSPICIOUS_CODES:
+        since = context.now - timedelta(days=_WINDOW_DAYS)
+        refusal_count = await reviews.refusals_of(context.tx, requester, _SUSPICIOUS_CODES, since=since)
+        if refusal_count % _REFUSALS_PER_CASE == 0:
             await raise_case(
-                context, "unauthorised_use", ground=refusal.code, about=requester,
-                text=f"The account {requester} was refused a patient's record {number} times in a week: {refusal.text}",
+                context,
+                "unauthorised_use",
+                ground=refusal.code,
+                about=requester,
+                text=f"The account {requester} was refused a patient's record {refusal_count} times in a week: {refusal.text}",
                 account_id=requester,
-            )  # fmt: skip
+            )
+    # ``is_kept`` commits these writes although the message is refused.
     return replace(refusal, is_kept=True, result={"outcome": "disallowed"})

@@ -1,6 +1,7 @@
-"""Check a repeated message whose answer gives access: a report, a permitted query, or a login (rules 20, 23, 109).
+"""Recheck a duplicate message whose reply grants access: a patient report, a permitted query or a login (rules 20, 23, 109).
 
-Other messages get their first answer again, because it only says what happened then.
+A duplicate normally gets the stored first reply again, because that only says what happened then. But the user may have
+lost access since, so these replies need a new permission check.
 """
 
 from __future__ import annotations
@@ -30,16 +31,16 @@ async def refusal_of_repeat(
         await check_person(context)
         if check_more is not None:
             await check_more(context, first_result)
-    except Refuse as raised:
-        refusal = raised.with_traceback(None)  # it may be a constant, and its frames hold the message
+    except Refuse as error:
+        refusal = error.with_traceback(None)  # it may be a constant, and its frames hold the message
         return replace(refusal, result={"outcome": "disallowed"}) if context.message.rights.is_query else refusal
-    except Defer as missing:
-        return Refuse(missing.code, missing.text)
+    except Defer as deferral:
+        return Refuse(deferral.code, deferral.text)
     return None
 
 
 async def record_of_repeat(context: AnyContext) -> str:
-    """Return whose fills a repeated answer has, for the audit trail. Empty if the message names no request."""
+    """Return the audit trail's reference to the patient in a repeated reply. It is empty if the message names no request."""
     request_id = getattr(context.message, "request_id", None) if context.message.family == "history" else None
     request = await requests.get(context.tx, request_id) if request_id else None
     return "" if request is None else request.record

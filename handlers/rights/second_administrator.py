@@ -1,7 +1,11 @@
-"""Check that two administrators are two people (rule 125).
+"""Check that two administrators are really two people (rule 125).
 
-Whoever alone authorised and approved an Admin account may be its user too. So each administrator stands for all who could be
-behind the account, and two are independent if nobody could be behind both. The operator vouches for those whom the site names.
+Someone who both authorized and approved an Admin account could also be its user. Each administrator therefore stands
+for everyone who could control the account, and two are independent if nobody could control both. For example, if Ann
+alone authorized and approved Bob's account, Ann and Bob are not independent. If Ann authorized it and Carl approved it,
+they are.
+
+The operator vouches for the administrators who are named in the settings.
 """
 
 from __future__ import annotations
@@ -15,21 +19,33 @@ from store.registration import registrations
 
 async def are_independent(context: Context, first: str, second: str) -> bool:
     """Return whether no single person can act with both addresses."""
-    shared = await _behind(context, first) & await _behind(context, second)
-    # Without an account nobody signs in: the operator approves the first administrators in the name of such an address.
-    return not any([is_named(address, (first, second)) or await own_accounts(context, address) for address in shared])
+    shared_controllers = await _find_possible_controllers(context, first) & await _find_possible_controllers(
+        context, second
+    )
+    # One person can act with both addresses if a shared controller is one of the two, or can sign in.
+    for address in shared_controllers:
+        # An address without an account cannot sign in, so it does not count. The operator approves the first administrators
+        # in the name of such an address.
+        if is_named(address, (first, second)) or await own_accounts(context, address):
+            return False
+    return True
 
 
-async def _behind(context: Context, address: str, seen: frozenset[str] = frozenset()) -> set[str]:
+async def _find_possible_controllers(context: Context, address: str, seen: frozenset[str] = frozenset()) -> set[str]:
     """Return all addresses of a person, and of everybody who could have made the person's Admin account alone."""
-    found = {normalise_address(address)}
+    controllers = {normalise_address(address)}
     for account_id in await own_accounts(context, address) - seen:
         registration = await registrations.get(context.tx, account_id)
         assert registration is not None, "every account began as a registration"
-        found.add(normalise_address(registration.email))  # it stays the same when the account's address changes
+        controllers.add(normalise_address(registration.email))  # it stays the same when the account's address changes
         is_admin = context.programme.roles.named(registration.role).is_admin
         if is_admin and not is_named(address, context.programme.administrators):
             deciders = await registrations.deciders(context.tx, account_id)
-            behind_each = [await _behind(context, decider, seen | {account_id}) for decider in deciders]
-            found |= set.intersection(*behind_each) if behind_each else set()
-    return found
+            controllers_per_decider = [
+                await _find_possible_controllers(context, decider, seen | {account_id}) for decider in deciders
+            ]
+            if controllers_per_decider:
+                controllers |= set.intersection(
+                    *controllers_per_decider
+                )  # only someone behind every decision could have acted alone
+    return controllers

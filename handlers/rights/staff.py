@@ -1,6 +1,6 @@
-"""Check administrators, support staff and the programme manager (rules 6, 10, 20, 73).
+"""Check the permissions of administrators, support staff and the program manager (rules 6, 10, 20, 73).
 
-They act by an e-mail address, which a setting may name. The state of their account wins over every setting.
+They are identified by an email address, which the settings may name. The state of their account overrides the settings.
 """
 
 from __future__ import annotations
@@ -23,10 +23,12 @@ async def check_administrator(context: Context, address: str, field: str = "admi
 
 async def check_staff(context: Context, address: str, field: str) -> None:
     """Refuse the message unless the address belongs to support staff or an administrator (rule 73)."""
-    listed, held = context.programme.support_staff, await held_by(context, address)
-    if held == "nothing" and not listed:
+    support_staff = context.programme.support_staff
+    address_status = await held_by(context, address)
+    # If the settings name no support staff, any address that never had an account is accepted.
+    if address_status == "nothing" and not support_staff:
         return
-    if not is_allowed(held, address, (*listed, *context.programme.administrators)):
+    if not is_allowed(address_status, address, (*support_staff, *context.programme.administrators)):
         raise Refuse(
             "not_an_administrator",
             f"The {field} is neither an active administrator nor support staff (rules 10 and 73). "
@@ -36,7 +38,7 @@ async def check_staff(context: Context, address: str, field: str) -> None:
 
 
 async def check_programme_manager(context: Context, address: str, field: str) -> None:
-    """Refuse the message unless the address is the programme manager's. Without one, administrators act (rule 10)."""
+    """Refuse the message unless the address is the program manager's. Without one, administrators act (rule 10)."""
     manager = context.programme.programme_manager
     if manager is None:
         await check_administrator(context, address, field)

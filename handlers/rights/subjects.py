@@ -1,4 +1,8 @@
-"""Check whom a decision is about: nobody decides on their own account, registration, case or request (rules 6, 20, 97)."""
+"""Make sure that nobody decides on their own account, registration, misconduct case or patient request (rules 6, 20, 97).
+
+The decision maker is identified by ``address``, their email address. ``field`` is the message field that a refusal
+points to.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,8 @@ from store.registration import registrations
 
 
 async def own_accounts(context: Context, address: str) -> frozenset[str]:
-    """Return the ids of all accounts that have or had this address."""
-    return frozenset(one.account_id for one in await addresses.accounts_of(context.tx, address))
+    """Return the IDs of all accounts that have or had this address."""
+    return frozenset(account.account_id for account in await addresses.accounts_of(context.tx, address))
 
 
 async def is_about(context: Context, address: str, account_id: str | None, account_email: str | None) -> bool:
@@ -27,11 +31,13 @@ async def is_about(context: Context, address: str, account_id: str | None, accou
 
     The address counts by itself, because an administrator may have no account.
     """
-    own = await own_accounts(context, address)
-    if account_id in own or account_email is None:
-        return account_id in own
-    is_same = normalise_address(account_email) == normalise_address(address)
-    return is_same or not own.isdisjoint(await own_accounts(context, account_email))
+    own_account_ids = await own_accounts(context, address)
+    if account_id in own_account_ids:
+        return True
+    if account_email is None:
+        return False
+    is_same_address = normalise_address(account_email) == normalise_address(address)
+    return is_same_address or not own_account_ids.isdisjoint(await own_accounts(context, account_email))
 
 
 async def check_registration(context: AnyContext, address: str, field: str) -> None:
@@ -45,9 +51,10 @@ async def check_registration(context: AnyContext, address: str, field: str) -> N
 
 
 async def _check_account(context: AnyContext, address: str, field: str) -> None:
-    """Refuse a decision on one's own account, or on one that nobody can have seen (rule 20).
+    """Refuse a decision on one's own account, or on an account that the administrator cannot have seen (rule 20).
 
-    Only an account that is applied for is worth waiting for. A mistyped id would hit whoever registers under it later.
+    The message is deferred only if a registration for that ID is pending. Otherwise a mistyped ID would hit whoever
+    registers under it later.
     """
     account_id = context.message.account_id
     if account_id in await own_accounts(context, address):
@@ -57,11 +64,12 @@ async def _check_account(context: AnyContext, address: str, field: str) -> None:
     registration = await registrations.get(context.tx, account_id)
     if registration is None or registration.state in ("rejected", "withdrawn", "expired"):
         raise Refuse("account_unknown", "No account or pending registration has this id.", field="account_id")
-    raise ACCOUNT_UNKNOWN
+    raise ACCOUNT_UNKNOWN  # defers the message until the account exists
 
 
 async def _check_case(context: AnyContext, address: str, field: str) -> None:
-    if await is_about(context, address, *await conduct.reported_person(context.tx, context.message.case_id)):
+    accused_id, accused_email = await conduct.reported_person(context.tx, context.message.case_id)
+    if await is_about(context, address, accused_id, accused_email):
         raise Refuse("own_case", "Nobody works on a case about themselves (rules 20, 25).", field=field)
 
 
@@ -74,4 +82,4 @@ async def _check_request(context: AnyContext, address: str, field: str) -> None:
 OF_ADMINISTRATORS: Final[Mapping[Subject, Callable[[AnyContext, str, str], Awaitable[None]]]] = MappingProxyType(
     {"account": _check_account, "case": _check_case, "request": _check_request}
 )
-"""The checks that follow that of the standing, because their refusals tell what exists."""
+"""The checks that must run after the role check, because their refusals reveal what exists."""

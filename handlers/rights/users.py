@@ -1,4 +1,9 @@
-"""Check applicants and the users of accounts, and find for whom they act (rules 7, 20, 23)."""
+"""Check the permissions of applicants and account holders, and find on whose behalf they act (rules 7, 20, 23).
+
+A delegate, such as a nurse, acts on behalf of a supervisor who has approved a link between them. An account is open if
+it is active or suspended, and has the same ID as the registration that it began as. In each check, ``field`` is the
+message field that a refusal points to. Raising ``Defer`` makes the message wait until the missing account exists.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +24,14 @@ ACCOUNT_UNKNOWN: Final = Defer("account_unknown", "No account of this id exists.
 
 @dataclass(frozen=True, slots=True)
 class Actor:
-    """An active account, its role, and whom it acts for: itself, or the supervisor a delegate is linked to, since then."""
+    """An active user, and the account on whose behalf they act."""
 
     account_id: str
     role: Role
     acts_for: str
+    """The supervisor's account ID for a delegate, and the user's own ID for anyone else."""
     linked_since: datetime | None = None
+    """For a delegate, when the link to the supervisor began."""
 
 
 async def active_account(context: AnyContext, account_id: str, *, field: str) -> Account:
@@ -35,7 +42,7 @@ async def active_account(context: AnyContext, account_id: str, *, field: str) ->
     """
     account = await accounts.get(context.tx, account_id)
     if account is None or account.state != "active":
-        raise _not_active(field)
+        raise _not_active_refusal(field)
     return account
 
 
@@ -48,7 +55,7 @@ async def held_account(context: Context, account_id: str) -> Account:
 
 
 async def actor_of(context: AnyContext, account_id: str, on_behalf_of: str | None, *, field: str) -> Actor:
-    """Return who acts and for whom, or why they may not: a delegate acts for linked supervisors only (rules 7, 23)."""
+    """Return who acts and on whose behalf. Refuse a delegate who is not linked to that supervisor (rules 7, 23)."""
     account = await active_account(context, account_id, field=field)
     role = context.programme.roles.named(account.role)
     if not role.is_delegate:
@@ -75,9 +82,9 @@ async def check_applicant(context: AnyContext, registration_id: str, field: str)
 
 
 async def check_applicant_or_user(context: AnyContext, registration_id: str, field: str) -> None:
-    """Refuse an applicant whose account has lost its access, because the two have the same id."""
+    """Refuse an applicant whose account has lost its access, because the two have the same ID."""
     if await _has_lost_access(context, registration_id):
-        raise _not_active(field)
+        raise _not_active_refusal(field)
 
 
 async def check_holder(context: AnyContext, account_id: str, field: str) -> Account:
@@ -90,8 +97,9 @@ async def check_holder(context: AnyContext, account_id: str, field: str) -> Acco
 
 async def check_active_holder(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse an account that is not active. Wait for one that does not exist yet."""
-    if (await check_holder(context, account_id, field)).state != "active":
-        raise _not_active(field)
+    account = await check_holder(context, account_id, field)
+    if account.state != "active":
+        raise _not_active_refusal(field)
 
 
 async def check_holder_by_address(context: AnyContext, address: str, field: str) -> None:
@@ -106,10 +114,13 @@ async def check_user(context: AnyContext, account_id: str, field: str) -> None:
 
 
 async def is_barred(context: Context, address: str) -> bool:
-    """Return whether the account of an address is suspended or revoked. One that was only given up bars nobody."""
-    known = await addresses.accounts_of(context.tx, address)
-    counted = [one for one in known if one.is_present] or known
-    return any(one.state in ("suspended", "revoked") for one in counted)
+    """Return whether the account of an email address is suspended or revoked. A deactivated account bars nobody.
+
+    If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do.
+    """
+    all_accounts = await addresses.accounts_of(context.tx, address)
+    current_accounts = [account for account in all_accounts if account.is_present]
+    return any(account.state in ("suspended", "revoked") for account in current_accounts or all_accounts)
 
 
 async def check_contact(context: AnyContext, address: str, field: str) -> None:
@@ -145,7 +156,7 @@ async def _has_lost_access(context: AnyContext, account_id: str) -> bool:
     return account is not None and account.state != "active"
 
 
-def _not_active(field: str) -> Refuse:
+def _not_active_refusal(field: str) -> Refuse:
     return Refuse("account_not_active", f"The {field} has no active account.", field=field)
 
 

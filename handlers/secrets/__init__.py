@@ -1,11 +1,13 @@
-"""Open sealed secrets, and hash passwords (rule 38). Messages contain libsodium sealed boxes, the store argon2id hashes.
+"""Decrypt sealed secrets and hash passwords (rule 38). Messages carry libsodium sealed boxes, and the store has argon2id hashes.
 
-A box contains a JSON object, so that a portal in any language can make one:
-``{"sender": "portal", "kind": "account.login_attempted", "message_id": "4711", "sealed_at": 1781533200, "secret": "…"}``.
-``sender`` is the broker user. ``sealed_at`` is in seconds since 1970 (UTC). The secret is valid in this message only.
+To "seal" is to encrypt to the workers' public key. A box contains a JSON object, so that a portal in any language can
+make one: ``{"sender": "portal", "kind": "account.login_attempted", "message_id": "4711", "sealed_at": 1781533200,
+"secret": "…"}``. ``sender`` is the broker user, ``kind`` is the message type, and ``sealed_at`` is a Unix timestamp.
+The secret is valid only in that message.
 
-In the old sealing, a box contains the ``message_id``, a zero byte and the secret. Whoever records such a box can send it again as
-another broker user, in another kind of message and at any time. So it is opened only where the caller allows it.
+In the legacy format ("old sealing"), a box contains the ``message_id``, a zero byte and the secret. Anyone who records
+such a box can replay it as another broker user, in another kind of message and at any time. It is therefore opened only
+where the caller allows it.
 """
 
 from __future__ import annotations
@@ -32,9 +34,9 @@ from messages.errors import Misconfigured
 
 __all__ = ["LINK_MARK", "Contents", "SealBroken", "SealingKey", "Vault", "new_private_key"]
 
-_HASHES_AT_ONCE = 2  # each hash needs 64 MiB, and many logins at once must not use up the memory
+_CONCURRENT_HASHES_MAX = 2  # each hash needs 64 MiB, and many logins at once must not use up the memory
 LINK_MARK = "link\0"
-"""Stands before the secret of a link in the outbox, so that its box cannot be used as the secret of a message."""
+"""Prefixed to a link's secret in the outbox, so that its box cannot be replayed as the secret of a message."""
 
 
 class Contents(BaseModel):
@@ -49,8 +51,8 @@ class Contents(BaseModel):
     secret: str = Field(repr=False)
 
     @field_serializer("sealed_at")
-    def _in_seconds(self, moment: datetime) -> int:
-        return int(moment.timestamp())
+    def _in_seconds(self, sealed_at: datetime) -> int:
+        return int(sealed_at.timestamp())
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,14 +89,14 @@ class SealingKey:
         So without the seed, nobody can test a guessed password against the box or against a digest of it.
         """
         text = contents.model_dump_json().encode()
-        once = PrivateKey(hmac.digest(seed, b"repeatable box\0" + text, "sha256"))
-        nonce = blake2b(bytes(once.public_key) + self.public_key, digest_size=Box.NONCE_SIZE).digest()
-        box = Box(once, PublicKey(self.public_key)).encrypt(text, nonce).ciphertext
-        return _as_field(self.key_id, bytes(once.public_key) + box)
+        ephemeral_key = PrivateKey(hmac.digest(seed, b"repeatable box\0" + text, "sha256"))
+        nonce = blake2b(bytes(ephemeral_key.public_key) + self.public_key, digest_size=Box.NONCE_SIZE).digest()
+        box = Box(ephemeral_key, PublicKey(self.public_key)).encrypt(text, nonce).ciphertext
+        return _encode_box(self.key_id, bytes(ephemeral_key.public_key) + box)
 
     def encrypt(self, text: str) -> str:
         """Encrypt a text that only the workers can read."""
-        return _as_field(self.key_id, self.seal_bytes(text.encode()))
+        return _encode_box(self.key_id, self.seal_bytes(text.encode()))
 
     def seal_bytes(self, content: bytes) -> bytes:
         """Encrypt any content, such as the body of a message."""
@@ -111,13 +113,13 @@ class Vault:
     def __init__(self, private_keys: Mapping[str, bytes], *, hasher: PasswordHasher | None = None) -> None:
         self._keys = {key_id: PrivateKey(key) for key_id, key in private_keys.items()}
         self._hasher = hasher or PasswordHasher()
-        self._hashing = BoundedSemaphore(_HASHES_AT_ONCE)
-        self._unopened: dict[str, int] = {}
+        self._hash_slots = BoundedSemaphore(_CONCURRENT_HASHES_MAX)
+        self._decryption_failures: dict[str, int] = {}
 
     @property
     def unopened(self) -> Mapping[str, int]:
-        """Return for each broker user how many of its latest secrets in a row no key has opened."""
-        return self._unopened.copy()
+        """Return, for each broker user, how many of its latest secrets in a row could not be decrypted."""
+        return self._decryption_failures.copy()
 
     @property
     def sealing_key(self) -> SealingKey:
@@ -137,11 +139,11 @@ class Vault:
         try:
             text = self.decrypt(sealed)
         except SealBroken:
-            self._unopened[envelope.sender] = self._unopened.get(envelope.sender, 0) + 1
+            self._decryption_failures[envelope.sender] = self._decryption_failures.get(envelope.sender, 0) + 1
             raise
-        self._unopened.pop(envelope.sender, None)
+        self._decryption_failures.pop(envelope.sender, None)
         if "\0" in text and not text.startswith(LINK_MARK):  # JSON never contains a zero byte
-            return _in_old_sealing(text, envelope, old_sealing_at)
+            return _parse_legacy_box(text, envelope, old_sealing_at)
         try:
             contents = Contents.model_validate_json(text)
         except ValidationError:
@@ -170,7 +172,7 @@ class Vault:
         return bool(self._keys)
 
     def has_key(self, key_id: str) -> bool:
-        """Return whether there is a key with this id."""
+        """Return whether there is a key with this ID."""
         return key_id in self._keys
 
     def seal_repeatably(self, contents: Contents, key_id: str) -> str:
@@ -179,7 +181,7 @@ class Vault:
         return SealingKey(key_id, bytes(key.public_key)).seal_repeatably(contents, bytes(key))
 
     def seal_bytes(self, content: bytes) -> tuple[str, bytes]:
-        """Seal any content with the newest key. Return the key's id and the box."""
+        """Seal any content with the newest key. Return the key's ID and the box."""
         key = self.sealing_key
         return key.key_id, key.seal_bytes(content)
 
@@ -199,33 +201,34 @@ class Vault:
 
     def hash(self, password: str) -> str:
         """Return the argon2id hash. This takes about 0.1 s, so never call it on the event loop."""
-        with self._hashing:
+        with self._hash_slots:
             return self._hasher.hash(password)
 
     def is_hash_of(self, hashed: str, password: str) -> bool:
         """Return whether the password has this hash. This takes as long as hashing."""
         try:
-            with self._hashing:
+            with self._hash_slots:
                 return self._hasher.verify(hashed, password)
         except (VerificationError, InvalidHashError):
             return False
 
     def is_password_of(self, hashed: str | None, password: str) -> bool:
-        """Return whether the password has this hash. Without a hash, the answer is no after the same time (rule 36)."""
-        # Read the other hash even if it is not needed, so that the first login always takes the same time.
-        other = self._hash_of_nobody
-        return self.is_hash_of(hashed or other, password) and bool(hashed)
+        """Return whether the password has this hash. Without a hash, the answer is no, but it takes just as long (rule 36)."""
+        # The dummy hash is computed on first use. Read it even if it is not needed, so that timing reveals nothing then either.
+        dummy_hash = self._dummy_hash
+        return self.is_hash_of(hashed or dummy_hash, password) and bool(hashed)
 
     @cached_property
-    def _hash_of_nobody(self) -> str:
+    def _dummy_hash(self) -> str:
         return self.hash(secrets.token_urlsafe(32))
 
 
-def _as_field(key_id: str, box: bytes) -> str:
+def _encode_box(key_id: str, box: bytes) -> str:
+    """Return a box as messages carry it: the key ID, a dot, and the box in URL-safe base64 without padding."""
     return f"{key_id}.{base64.urlsafe_b64encode(box).decode().rstrip('=')}"
 
 
-def _in_old_sealing(text: str, envelope: Envelope, sealed_at: datetime | None) -> Contents:
+def _parse_legacy_box(text: str, envelope: Envelope, sealed_at: datetime | None) -> Contents:
     if sealed_at is None:
         raise SealBroken(
             "has the old sealing: it holds no JSON object. Seal it as `pmp keys public --help` says, "

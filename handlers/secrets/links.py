@@ -1,6 +1,6 @@
 """Make links that prove who owns a mailbox (rules 13, 22, 36). Each has a random secret; only its hash is stored (rule 38).
 
-The e-mail contains the secret itself. Until the e-mail is written, the outbox keeps the secret encrypted with the workers' key.
+The email contains the secret itself. Until the email is written, the outbox keeps the secret encrypted with the workers' key.
 The portal sends the secret back encrypted, like a password.
 """
 
@@ -17,22 +17,23 @@ from pydantic import JsonValue
 from handlers.secrets import LINK_MARK, SealBroken, Vault
 from messages.errors import Invalid
 
-_BYTES = 32  # 256 bits cannot be guessed
+_SECRET_BYTES = 32  # 256 bits cannot be guessed
 
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A new link: its id, the value for the e-mail, and the hash that is stored."""
+    """A new link."""
 
     link_id: str
     fact: dict[str, JsonValue] = field(repr=False)
+    """The link as a template variable for the email: its path and its encrypted secret."""
     secret_hash: str
 
 
 def new_link(vault: Vault, page: str, link_id: str = "") -> Link:
     """Make a link to a page of the portal. The secret is in the fragment of the address, which no server logs."""
     link_id = link_id or secrets.token_hex(12)
-    secret = secrets.token_urlsafe(_BYTES)
+    secret = secrets.token_urlsafe(_SECRET_BYTES)
     sealed = vault.sealing_key.encrypt(LINK_MARK + secret)
     return Link(link_id, {"path": f"{page}/{link_id}", "sealed": sealed}, hash_of(secret))
 
@@ -48,18 +49,18 @@ def is_secret_of(secret: str, secret_hash: str) -> bool:
 
 
 def with_links_opened(facts: Mapping[str, JsonValue], vault: Vault) -> dict[str, JsonValue]:
-    """Return the facts with complete addresses instead of encrypted links.
+    """Return an email's template variables with each encrypted link replaced by its path and secret.
 
     Raises:
-        Invalid: the key is missing, so the e-mail cannot be written.
+        Invalid: the key is missing, so the email cannot be rendered.
     """
-    return {name: _opened(name, value, vault) for name, value in facts.items()}
+    return {name: _decrypt_if_link(name, value, vault) for name, value in facts.items()}
 
 
-def _opened(name: str, value: JsonValue, vault: Vault) -> JsonValue:
+def _decrypt_if_link(name: str, value: JsonValue, vault: Vault) -> JsonValue:
     if not isinstance(value, dict) or value.keys() != {"path", "sealed"}:
         return value
     try:
         return f"{value['path']}#{vault.decrypt(str(value['sealed'])).removeprefix(LINK_MARK)}"
-    except SealBroken as broken:
-        raise Invalid(f"The link {broken}.", field=f"facts.{name}") from None
+    except SealBroken as error:
+        raise Invalid(f"The link {error}.", field=f"facts.{name}") from None

@@ -37,21 +37,25 @@ def is_recovery_code(text: str) -> bool:
 
 def code_at(seed: str, moment: datetime) -> str:
     """Return the code that an app shows at this moment."""
-    return _totp(seed).generate(moment.timestamp()).decode()
+    return _make_totp(seed).generate(moment.timestamp()).decode()
 
 
 def step_of(seed: str, code: str, moment: datetime) -> int | None:
-    """Return the time step of a code, or None. It may be one step off, for slow typing and clocks (RFC 6238, 5.2)."""
-    totp, present = _totp(seed), int(moment.timestamp()) // STEP_SECONDS
-    steps = (present + 1, present, present - 1)
-    return next(
-        (step for step in steps if hmac.compare_digest(totp.generate(step * STEP_SECONDS), code.encode())), None
-    )
+    """Return the 30-second time step in which a code is valid, or None.
+
+    A code may be one step early or late, to allow for slow typing and clock drift (RFC 6238, 5.2).
+    """
+    totp = _make_totp(seed)
+    current_step = int(moment.timestamp()) // STEP_SECONDS
+    for step in (current_step + 1, current_step, current_step - 1):
+        if hmac.compare_digest(totp.generate(step * STEP_SECONDS), code.encode()):
+            return step
+    return None
 
 
 def setup_address(seed: str, *, account: str, issuer: str) -> str:
     """Return the ``otpauth`` address that apps read from a QR code."""
-    return _totp(seed).get_provisioning_uri(account, issuer).replace("+", "%20")  # some apps would show the plus
+    return _make_totp(seed).get_provisioning_uri(account, issuer).replace("+", "%20")  # some apps would show the plus
 
 
 def recovery_hash(account_id: str, code: str) -> str:
@@ -59,5 +63,5 @@ def recovery_hash(account_id: str, code: str) -> str:
     return hashlib.sha256(f"{account_id}\0{code}".encode()).hexdigest()
 
 
-def _totp(seed: str) -> TOTP:
+def _make_totp(seed: str) -> TOTP:
     return TOTP(base64.b32decode(seed), DIGITS, SHA1(), STEP_SECONDS)  # noqa: S303 - many apps know only HMAC-SHA-1

@@ -1,6 +1,8 @@
-"""Encrypt the bodies of messages that failed, before they are stored (rule 38).
+"""Encrypt the bodies of failed messages before they are stored (rule 38).
 
-Such a body may contain anything, such as a password in clear text or a patient's name.
+Such a body may contain anything, including a password in clear text or a patient's name. An envelope is a message with
+its metadata. Its ``sealed_with`` is the ID of the key that encrypted the body, and is empty for a plain body. Its
+``whole`` keeps the size and digest of the original body when the stored one is truncated, encrypted or dropped.
 """
 
 from __future__ import annotations
@@ -22,25 +24,25 @@ def shorten_body(envelope: Envelope) -> Envelope:
     """Return a refused message with only the beginning of its body. It is never replayed."""
     if envelope.sealed_with or len(envelope.body) <= REFUSED_BYTES_MAX:
         return envelope
-    whole = Whole(envelope.size, envelope.digest())
-    return replace(envelope, body=envelope.body[:REFUSED_BYTES_MAX], whole=whole)
+    original = Whole(envelope.size, envelope.digest())
+    return replace(envelope, body=envelope.body[:REFUSED_BYTES_MAX], whole=original)
 
 
 def seal_body(envelope: Envelope, vault: Vault) -> Envelope:
-    """Return the envelope with an encrypted body. A question about a patient loses its body (rule 111).
+    """Return the envelope with an encrypted body. A query about a patient loses its body instead (rule 111).
 
-    This takes 4 ms for each MB, so call it before the transaction begins. Without a key, a body that may contain a secret is
-    dropped. Its size and digest stay.
+    This takes 4 ms for each MB, so call it before the transaction begins. Without a key, a body that may contain a
+    secret is dropped. Its size and digest are kept.
     """
-    whole = Whole(envelope.size, envelope.digest())
+    original = Whole(envelope.size, envelope.digest())
     if is_private(envelope.kind):
-        return replace(envelope, body=b"", whole=whole, sealed_with="")
+        return replace(envelope, body=b"", whole=original, sealed_with="")
     if envelope.sealed_with:
         return envelope
     if vault.can_seal:
         key_id, box = vault.seal_bytes(envelope.body)
-        return replace(envelope, body=box, whole=whole, sealed_with=key_id)
-    return replace(envelope, body=b"", whole=whole) if _may_hold_secret(envelope.kind) else envelope
+        return replace(envelope, body=box, whole=original, sealed_with=key_id)
+    return replace(envelope, body=b"", whole=original) if _may_hold_secret(envelope.kind) else envelope
 
 
 def open_body(envelope: Envelope, vault: Vault) -> Envelope:
@@ -55,8 +57,8 @@ def open_body(envelope: Envelope, vault: Vault) -> Envelope:
         body = vault.open_bytes(envelope.sealed_with, envelope.body)
     except SealBroken as error:
         raise Permanent(f"The encrypted body {error}.", field="body", code="body_sealed") from None
-    is_whole = len(body) == envelope.size
-    return replace(envelope, body=body, whole=None if is_whole else envelope.whole, sealed_with="")
+    is_complete = len(body) == envelope.size
+    return replace(envelope, body=body, whole=None if is_complete else envelope.whole, sealed_with="")
 
 
 @cache
