@@ -1,1 +1,1 @@
-"""Lists that portals and pharmacies read: what our e-mails ask people to look at."""
+"""Lists that portals and pharmacies read: what our emails ask people to look at."""

@@ -1,4 +1,10 @@
-"""Lists of accounts: one's own, and all of them for administrators (rules 20–22)."""
+"""Define the lists of accounts: a user's own account, and all accounts for administrators (rules 20–22).
+
+A list is a paged, read-only query that a portal requests by name. Its decorator says who may read it and which SQL
+statement loads the rows, and the function converts the rows to response models. In a request, ``only`` selects one item
+by ID, ``state`` filters, and ``reader`` is the requesting account. An account has the same ID as the registration that
+it began as.
+"""
 
 from __future__ import annotations
 
@@ -8,41 +14,49 @@ from functools import partial
 from typing import Final, get_args
 
 from handlers.accounts.numbers import own_numbers
-from handlers.accounts.states import NEXT, State
+from handlers.accounts.states import NEXT, Decision, State
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.changes import listed_change
 from handlers.lists.reading import newest_first, shown
 from handlers.lists.word_patterns import search_words
 from messages.list import ListRequested
-from messages.lists.accounts import AccountChange, ListedAccount, ListedCredential, SharedNumber, SuspensionCause
+from messages.lists.accounts import (
+    AccountChange,
+    ListedAccount,
+    ListedChange,
+    ListedCredential,
+    SharedNumber,
+    SuspensionCause,
+)
 from messages.values.typed import plain_number
 from store.accounts import change_requests, factors, numbers
 from store.accounts.credentials import match_key
 from store.contract import Row
 from store.registration import agencies, registrations
+from store.registration.registrations import Registration
 
 _CHANGES_MAX: Final = 100
 
 
-def _query(asked: ListRequested) -> str:
-    if asked.only:
+def _choose_query(request: ListRequested) -> str:
+    if request.only:
         return "lists_accounts.one"
-    if asked.search:
+    if request.search:
         return "lists_accounts.found"
-    return "lists_accounts.in_state" if asked.state else "lists_accounts.all"
+    return "lists_accounts.in_state" if request.state else "lists_accounts.all"
 
 
-def _wanted(asked: ListRequested) -> Mapping[str, str]:
-    """Return the search as a number, and as the patterns of its words."""
-    search = (asked.search or "").strip()
+def _search_parameters(request: ListRequested) -> Mapping[str, str]:
+    """Return the search text in each form that the query compares: as typed, as a number, and as word patterns."""
+    search = (request.search or "").strip()
     return {"typed": search, "number": plain_number(search), "csp": match_key("csp", search), **search_words(search)}
 
 
-@newest_first(owners.account, page=1, query="lists_accounts.one", values=lambda asked: {"only": asked.reader or ""})
+@newest_first(owners.account, page=1, query="lists_accounts.one", values=lambda request: {"only": request.reader or ""})
 async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAccount]:
     """One's own profile, credentials, training and changes."""
-    return [await _account(context, row, is_for_staff=False) for row in rows]
+    return [await _describe_account(context, row, is_for_staff=False) for row in rows]
 
 
 @newest_first(
@@ -51,78 +65,122 @@ async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAc
     states=get_args(State),
     is_searchable=True,
     is_slow=True,
-    query=_query,
-    values=_wanted,
+    query=_choose_query,
+    values=_search_parameters,
 )
 async def accounts(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAccount]:
     """All accounts, the newest first. `search` takes parts of a name or address, or a whole number."""
-    return [await _account(context, row, is_for_staff=True) for row in rows]
+    return [await _describe_account(context, row, is_for_staff=True) for row in rows]
 
 
-async def _account(context: AnyContext, row: Row, *, is_for_staff: bool) -> ListedAccount:
-    tx, account_id = context.tx, row["account_id"]
+async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool) -> ListedAccount:
+    """Return an account with its suspensions, credentials and history, as its user or an administrator sees it."""
+    tx = context.tx
+    account_id = row["account_id"]
     registration = await registrations.get(tx, account_id)
-    (standing,) = await tx.rows("lists_accounts.standing", account_id=account_id)
+    (details,) = await tx.rows("lists_accounts.standing", account_id=account_id)
     assert registration is not None, "every account began as a registration"
     is_suspended = row["state"] == "suspended"  # a closed account keeps the rows of its last suspension
-    causes = await tx.rows("lists_accounts.causes", account_id=account_id) if is_suspended else ()
-    decisions = [decision for decision, state in NEXT[row["state"]].items() if state is not None]
-    if is_suspended and all(one["cause"] != "administrator" for one in causes):
-        decisions.remove("reinstated")
-    credentials = await tx.rows("lists_accounts.credentials", account_id=account_id)
-    changes = await tx.rows("lists_accounts.changes", account_id=account_id, most=_CHANGES_MAX + 1)
+    cause_rows = await tx.rows("lists_accounts.causes", account_id=account_id) if is_suspended else ()
+    credential_rows = await tx.rows("lists_accounts.credentials", account_id=account_id)
+    # The extra row shows whether there are older changes.
+    change_rows = await tx.rows("lists_accounts.changes", account_id=account_id, most=_CHANGES_MAX + 1)
     role = context.programme.roles.find(row["role"])
+
+    # The costly parts are loaded only for a single account, not for a page of them.
     is_single = not is_for_staff or context.message.only is not None
-    is_examined = is_single and is_for_staff
-    requests = await change_requests.open_of(tx, account_id) if is_single else []
-    requests = [request for request in requests if is_for_staff or request.what != "numbers"]
-    is_open = row["state"] in ("active", "suspended")
+    open_requests = await _list_open_requests(context, account_id, is_for_staff=is_for_staff) if is_single else []
+    delisted_by = None
+    shared_numbers = None
+    if is_single and is_for_staff:
+        if row["state"] in ("active", "suspended"):
+            delisted_by = await agencies.dropped_by(tx, row["email"])  # the agency whose staff list dropped the user
+        shared_numbers = await _list_shared_numbers(context, account_id) or None
+
+    # Fields that are None are left out of the reply.
     return shown(
         ListedAccount,
         row,
-        registered_as=registration.name,
-        phone=row["phone"] or registration.applicant.phone,
-        specialty=standing["specialty"] or registration.applicant.specialty,
-        npi=registration.applicant.npi,
-        **{name: row[name] or None for name in ("facility", "job", "employment")},
-        causes=[shown(SuspensionCause, one) for one in causes],
-        decisions=decisions if is_for_staff else (),
-        has_factor=await factors.get(tx, account_id) is not None,
-        in_question=standing["in_question"],
-        credentials=[_credential(one, context.today) for one in credentials],
+        **_profile_fields(row, details, registration),
+        causes=[shown(SuspensionCause, cause_row) for cause_row in cause_rows],
+        decisions=_list_possible_decisions(row["state"], cause_rows) if is_for_staff else (),
+        has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
+        in_question=details[
+            "in_question"
+        ],  # a reported change, such as retirement, that may end the user's eligibility
+        credentials=[_describe_credential(credential_row, context.today) for credential_row in credential_rows],
         needs_training=role is not None and role.training,
-        trained_on=standing["trained_on"],
-        changes=[shown(AccountChange, one, by=one["by"] if is_for_staff else None) for one in changes[:_CHANGES_MAX]],
-        has_older_changes=len(changes) > _CHANGES_MAX,
+        trained_on=details["trained_on"],
+        changes=_describe_history(change_rows[:_CHANGES_MAX], is_for_staff=is_for_staff),
+        has_older_changes=len(change_rows) > _CHANGES_MAX,
         can_add_dea_number=(role is not None and role.has_dea_number) or None,
-        requests=[await listed_change(context, request, is_for_staff=is_for_staff) for request in requests] or None,
-        delisted_by=await agencies.dropped_by(tx, row["email"]) if is_examined and is_open else None,
-        shared_numbers=(await _shared_numbers(context, account_id) or None) if is_examined else None,
+        requests=open_requests or None,
+        delisted_by=delisted_by,
+        shared_numbers=shared_numbers,
     )
 
 
-async def _shared_numbers(context: AnyContext, account_id: str) -> list[SharedNumber]:
-    """Return why the administrators' daily list names an account among those that share a number."""
-    found = []
+def _profile_fields(row: Row, details: Row, registration: Registration) -> dict[str, str | None]:
+    """Return the profile. Where the user has reported no value since registering, that of the registration form applies."""
+    form = registration.applicant
+    return {
+        "registered_as": registration.name,
+        "phone": row["phone"] or form.phone,
+        "specialty": details["specialty"] or form.specialty,
+        "npi": form.npi,
+        "facility": row["facility"] or None,
+        "job": row["job"] or None,
+        "employment": row["employment"] or None,
+    }
+
+
+def _list_possible_decisions(state: State, cause_rows: Sequence[Row]) -> list[Decision]:
+    """Return what an administrator can decide. A suspension for an expired credential ends only with its renewal."""
+    decisions = [decision for decision, next_state in NEXT[state].items() if next_state is not None]
+    if state == "suspended" and all(row["cause"] != "administrator" for row in cause_rows):
+        decisions.remove("reinstated")
+    return decisions
+
+
+def _describe_history(rows: Sequence[Row], *, is_for_staff: bool) -> list[AccountChange]:
+    """Return the account's changes. Only administrators see who made them."""
+    return [shown(AccountChange, row, by=row["by"] if is_for_staff else None) for row in rows]
+
+
+async def _list_open_requests(context: AnyContext, account_id: str, *, is_for_staff: bool) -> list[ListedChange]:
+    """Return the open change requests. A pending correction of numbers is hidden from the user."""
+    items = []
+    for change in await change_requests.open_of(context.tx, account_id):
+        if is_for_staff or change.what != "numbers":
+            items.append(await listed_change(context, change, is_for_staff=is_for_staff))
+    return items
+
+
+async def _list_shared_numbers(context: AnyContext, account_id: str) -> list[SharedNumber]:
+    """Return the other accounts that claim one of this account's NPI or DEA numbers."""
+    shared = []
     for number in await own_numbers(context.tx, account_id):
-        rivals = await numbers.rivals(context.tx, number)
-        others = [rival for rival in rivals if rival.registration_id != account_id]
-        found += [
-            SharedNumber(
-                number=number,
-                other_id=other.registration_id,
-                other_name=other.identity.name,
-                is_other_open=other.is_open,
-            )
-            for other in (others if len(others) < len(rivals) else ())
-        ]
-    return found
+        claimants = await numbers.rivals(context.tx, number)
+        if all(claimant.registration_id != account_id for claimant in claimants):
+            continue
+        for other in claimants:
+            if other.registration_id != account_id:
+                shared.append(
+                    SharedNumber(
+                        number=number,
+                        other_id=other.registration_id,
+                        other_name=other.identity.name,
+                        is_other_open=other.is_open,
+                    )
+                )
+    return shared
 
 
-def _credential(row: Row, today: date) -> ListedCredential:
-    listed = partial(shown, ListedCredential, row, is_further=bool(row["is_further"]))
+def _describe_credential(row: Row, today: date) -> ListedCredential:
+    """Return a credential with its status. ``is_further`` marks an additional DEA number. ``date.max`` means no expiry."""
+    build = partial(shown, ListedCredential, row, is_further=bool(row["is_further"]))
     if row["lapses_on"] is None:
-        return listed(status="unknown")
+        return build(status="unknown")
     lapses_on = date.fromisoformat(row["lapses_on"])
     status = "valid" if lapses_on > today else "lapsed"
-    return listed(status=status, lapses_on=None if lapses_on == date.max else lapses_on)
+    return build(status=status, lapses_on=None if lapses_on == date.max else lapses_on)

@@ -1,8 +1,14 @@
-"""The changes of accounts that wait for a decision (rule 125)."""
+"""Define the list of account change requests that are waiting for an administrator's decision (rule 125).
+
+A list is a paged, read-only query that a portal requests by name. A change request asks for a new role, an additional
+DEA number, a new email address or a correction of numbers. ``what`` is its type, and ``started_by`` is set if an
+administrator started it instead of the user. In that case a second administrator must approve it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Literal
 
 from handlers.context import AnyContext
@@ -29,11 +35,14 @@ async def changes(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedCh
 
 
 async def listed_change(context: AnyContext, request: ChangeRequest, *, is_for_staff: bool) -> ListedChange:
-    """Return a request with what it lacks."""
+    """Return a request with its unmet requirements. Administrators also get what they need for the decision."""
     account = await accounts.get(context.tx, request.account_id)
     assert account is not None, "accounts are never deleted"
-    asked, needs = await as_registration(context, account, request), await requirements(context, account, request)
-    return ListedChange(
+    # In the form of a registration, the request can go through the same checks as a new applicant.
+    registration = await as_registration(context, account, request)
+    unmet = await requirements(context, account, request)
+    build = partial(
+        ListedChange,
         change_id=request.change_id,
         account_id=account.account_id,
         name=account.name,
@@ -41,16 +50,24 @@ async def listed_change(context: AnyContext, request: ChangeRequest, *, is_for_s
         value=role_title(request.value) if request.what == "role" else request.value,
         asked_at=request.asked_at,
         form=request.form,
-        needs=tuple(Need(field=need.field, code=need.code, text=need.text) for need in needs),
-        warnings=tuple([warning async for warning in warnings_about(context, asked)]) if is_for_staff else (),
-        started_by=request.started_by if is_for_staff else None,
-        approver=await _approver(context, request) if is_for_staff else None,
-        reason=request.reason if is_for_staff else None,
-        newer_data=await _describe_newer_data(context, account, request) if is_for_staff else None,
+        needs=tuple(
+            Need(field=requirement.field, code=requirement.code, text=requirement.text) for requirement in unmet
+        ),
+    )
+    if not is_for_staff:
+        return build(warnings=(), started_by=None, approver=None, reason=None, newer_data=None)
+    warnings = [warning async for warning in warnings_about(context, registration)]
+    return build(
+        warnings=tuple(warnings),
+        started_by=request.started_by,
+        approver=await _find_approver(context, request),
+        reason=request.reason,
+        newer_data=await _describe_newer_data(context, account, request),
     )
 
 
 async def _describe_newer_data(context: AnyContext, account: Account, request: ChangeRequest) -> tuple[str, ...] | None:
+    """Describe the account data that is newer than a request for a role, and that its approval will therefore not overwrite."""
     if request.what != "role":
         return None
     registration = await approved_registration(context, account)
@@ -58,11 +75,12 @@ async def _describe_newer_data(context: AnyContext, account: Account, request: C
     return tuple(newer_data.describe()) or None
 
 
-async def _approver(context: AnyContext, request: ChangeRequest) -> Literal["reader", "another", "nobody"]:
+async def _find_approver(context: AnyContext, request: ChangeRequest) -> Literal["reader", "another", "nobody"]:
+    """Return who can approve the request: the administrator who is reading the list, another one, or nobody."""
     if await may_approve(context, context.message.administrator, request):
         return "reader"
     for address in await administrators_to_tell(context):
-        # An address that only the settings name cannot sign in.
+        # An administrator who is only named in the settings has no account, and so cannot sign in.
         if await held_by(context, address) != "nothing" and await may_approve(context, address, request):
             return "another"
     return "nobody"

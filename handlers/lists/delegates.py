@@ -1,4 +1,9 @@
-"""Lists of links between delegates and supervisors (rules 7, 23)."""
+"""Define the lists of links between delegates and supervisors (rules 7, 23).
+
+A list is a paged, read-only query that a portal requests by name, and ``reader`` is the requesting account. A link lets
+a delegate look up patients on behalf of a supervisor. A supervisor must periodically confirm their roster of approved
+delegates.
+"""
 
 from __future__ import annotations
 
@@ -17,16 +22,18 @@ from store.contract import Row
 @newest_first(owners.account, page=50, query="lists_delegates.open")
 async def delegates(context: AnyContext, rows: Sequence[Row]) -> Sequence[DelegateLink]:
     """One's own delegates and supervisors, and requests for a link."""
-    since = await links.roster_since(context.tx, context.message.reader)
-    due_on = since and context.policy.local_date(since) + timedelta(days=context.policy.roster_days)
+    confirmed_at = await links.roster_since(context.tx, context.message.reader)
+    due_on = None
+    if confirmed_at is not None:
+        due_on = context.policy.local_date(confirmed_at) + timedelta(days=context.policy.roster_days)
     return [
         shown(
             DelegateLink,
             row,
-            **_sides(row),
+            **_describe_both_people(row),
             registration=row["delegate_state"] == "applicant",
-            delegate_standing=_standing(row["delegate_state"]),
-            supervisor_standing=_standing(row["supervisor_state"]),
+            delegate_standing=_public_state(row["delegate_state"]),
+            supervisor_standing=_public_state(row["supervisor_state"]),
             delegate_employer=row["facility"] or Applicant.model_validate_json(row["applicant"]).employer_name,
             roster_due_on=due_on if row["state"] == "approved" else None,
         )
@@ -37,16 +44,16 @@ async def delegates(context: AnyContext, rows: Sequence[Row]) -> Sequence[Delega
 @newest_first(owners.account, page=50, query="lists_delegates.ended")
 async def ended_links(_: AnyContext, rows: Sequence[Row]) -> Sequence[EndedLink]:
     """One's own links that were refused or have ended."""
-    return [shown(EndedLink, row, **_sides(row)) for row in rows]
+    return [shown(EndedLink, row, **_describe_both_people(row)) for row in rows]
 
 
-def _sides(row: Row) -> dict[str, LinkedPerson]:
+def _describe_both_people(row: Row) -> dict[str, LinkedPerson]:
     return {
         side: LinkedPerson(id=row[f"{side}_id"], name=row[f"{side}_name"], email=row[f"{side}_email"])
         for side in ("delegate", "supervisor")
     }
 
 
-def _standing(state: str) -> str:
-    """Return the state of an account as the other side may know it: not why it was closed."""
+def _public_state(state: str) -> str:
+    """Return an account's state as the other person in a link may see it, which hides why an account was closed."""
     return "closed" if state in ("revoked", "deactivated") else state

@@ -1,4 +1,9 @@
-"""Lists for the administrators' work with dispensers: the register, open errors and senders (rules 42, 43, 47, 61)."""
+"""Define the administrators' lists of dispensers, uncorrected errors and senders (rules 42, 43, 47, 61).
+
+A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
+``state`` and ``search`` filter. A dispenser is a pharmacy or veterinarian that must submit its prescriptions, and a
+sender is the broker user that delivers them. A gap is a past period for which a dispenser has submitted nothing.
+"""
 
 from __future__ import annotations
 
@@ -34,84 +39,99 @@ from store.fields import count_with
 _CLOSINGS_MAX: Final = 20
 _CONTACT_CHANGES_MAX: Final = 100
 """Contacts change a few times a year, so this covers decades and still fits on a page."""
-_BY_STATE: Final = {"late": "lists_dispensers.late", "errors": "lists_dispensers.errors"}
+_FILE_ID_DIGITS_MAX: Final = 18
+"""A longer number might not fit into a 64-bit integer."""
+_QUERY_BY_STATE: Final = {"late": "lists_dispensers.late", "errors": "lists_dispensers.errors"}
 
 
-def _query(asked: ListRequested) -> str:
-    if asked.only:
+def _choose_dispenser_query(request: ListRequested) -> str:
+    if request.only:
         return "lists_dispensers.one"
-    if asked.search:
+    if request.search:
         return "lists_dispensers.found"
-    return _BY_STATE[asked.state] if asked.state else "lists_dispensers.all"
+    return _QUERY_BY_STATE[request.state] if request.state else "lists_dispensers.all"
 
 
-def _wanted(asked: ListRequested) -> Mapping[str, Value]:
+def _search_parameters(request: ListRequested) -> Mapping[str, Value]:
     """Return the search as a number, and as the patterns of its words."""
-    words = search_words(asked.search or "")
-    if asked.search and asked.state:
+    words = search_words(request.search or "")
+    if request.search and request.state:
         raise Refuse("not_valid", "This list takes a state or a search, not both.", field="state")
-    return {"number": plain_number(asked.only or asked.search or ""), **words}
+    return {"number": plain_number(request.only or request.search or ""), **words}
 
 
 @oldest_first(
     owners.administrator,
     page=25,
-    states=tuple(_BY_STATE),
+    states=tuple(_QUERY_BY_STATE),
     is_searchable=True,
     is_slow=True,
-    query=_query,
-    values=_wanted,
+    query=_choose_dispenser_query,
+    values=_search_parameters,
 )
 async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedDispenser]:
     """Dispensers by name, or those of a `state`; `search` takes parts of a name or address, or a number."""
-    known = await register.by_number(context.tx, [_number(row) for row in rows]) or {}
-    duties = await register.with_periods(context.tx, rows)
+    dispensers_by_number = await register.by_number(context.tx, [_primary_number(row) for row in rows]) or {}
+    reporting_statuses = await register.with_periods(context.tx, rows)
+    # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
-    listed = [
-        await _dispenser(context, row, known[_number(row)], duty, processed_before)
-        for row, duty in zip(rows, duties, strict=True)
-    ]
-    return [dispenser for dispenser in listed if dispenser.missing_from or context.message.state != "late"]
+    items = []
+    for row, reporting_status in zip(rows, reporting_statuses, strict=True):
+        item = await _describe_dispenser(
+            context, row, dispensers_by_number[_primary_number(row)], reporting_status, processed_before
+        )
+        if item.missing_from or context.message.state != "late":
+            items.append(item)
+    return items
 
 
-def _number(row: Row) -> str:
+def _primary_number(row: Row) -> str:
     return str(row["dea"] or row["npi"] or row["ncpdp"])
 
 
-async def _dispenser(
-    context: AnyContext, row: Row, known: Dispenser, duty: OverdueDispenser, processed_before: date
+async def _describe_dispenser(
+    context: AnyContext, row: Row, dispenser: Dispenser, reporting_status: OverdueDispenser, processed_before: date
 ) -> ListedDispenser:
-    tx, key = context.tx, known.dispenser
+    """Return a dispenser with its overdue days, gaps and open errors. Its history is included only if it is requested alone."""
+    tx = context.tx
+    dispenser_key = dispenser.dispenser
+    is_single = bool(context.message.only)
     stops_reminders = bool(row["closed_on"] and row["stops_reminders"])
-    overdue = (
-        None
-        if stops_reminders
-        else check_overdue(duty, context.today, context.policy, processed_before=processed_before)
-    )
-    gaps = await reporting_gaps.load_for_dispenser(tx, key) if known.has_gaps else ()
-    closings = (
-        await tx.rows("lists_dispensers.closings", dispenser=key, most=_CLOSINGS_MAX) if context.message.only else ()
-    )
+    overdue = None
+    if not stops_reminders:
+        overdue = check_overdue(reporting_status, context.today, context.policy, processed_before=processed_before)
+    gaps = await reporting_gaps.load_for_dispenser(tx, dispenser_key) if dispenser.has_gaps else ()
+    closing_rows: Sequence[Row] = ()  # the times that errors were closed without a correction
+    if is_single:
+        closing_rows = await tx.rows("lists_dispensers.closings", dispenser=dispenser_key, most=_CLOSINGS_MAX)
+    optional_columns = {
+        name: row[name] or None for name in ("facility", "dea", "npi", "ncpdp", "contact_phone", "last_report_on")
+    }
     return shown(
         ListedDispenser,
         row,
-        **{name: row[name] or None for name in ("facility", "dea", "npi", "ncpdp", "contact_phone", "last_report_on")},
-        number=_number(row),
-        dispenser_kind=known.kind,
-        contacts=known.contacts,
-        submitters=known.submitters,
+        **optional_columns,
+        number=_primary_number(row),
+        dispenser_kind=dispenser.kind,
+        contacts=dispenser.contacts,
+        submitters=dispenser.submitters,
         missing_from=overdue and overdue.missing_from,
         days_overdue=overdue and overdue.business_days,
-        open_errors=await count_with(tx, "lists_dispensers.open_errors", dispenser=key),
-        exemptions=[
-            {"exemption": reason, "from_on": from_on, "to_on": None if to_on == date.max.isoformat() else to_on}
-            for reason, from_on, to_on in known.exemptions
-        ],
+        open_errors=await count_with(tx, "lists_dispensers.open_errors", dispenser=dispenser_key),
+        exemptions=_list_exemptions(dispenser),
         stops_reminders=stops_reminders,
-        closings=[shown(ErrorClosing, closing) for closing in closings],
-        contact_changes=await _list_contact_changes(context, key) if context.message.only else (),
+        closings=[shown(ErrorClosing, closing_row) for closing_row in closing_rows],
+        contact_changes=await _list_contact_changes(context, dispenser_key) if is_single else (),
         gaps=_list_gaps(gaps),
     )
+
+
+def _list_exemptions(dispenser: Dispenser) -> list[dict[str, str | None]]:
+    """Return the periods in which the dispenser need not submit. An open-ended one is stored with ``date.max`` as its end."""
+    return [
+        {"exemption": reason, "from_on": from_on, "to_on": None if to_on == date.max.isoformat() else to_on}
+        for reason, from_on, to_on in dispenser.exemptions
+    ]
 
 
 async def _list_contact_changes(context: AnyContext, dispenser_key: str) -> list[ListedContactChange]:
@@ -126,49 +146,54 @@ def _list_gaps(gaps: Sequence[Gap]) -> list[ListedGap]:
     ]
 
 
-def _query_of_errors(asked: ListRequested) -> str:
-    if asked.only:
+def _choose_error_query(request: ListRequested) -> str:
+    if request.only:
         return "lists_dispensers.errors_in_file"
-    return "lists_dispensers.errors_of_number" if asked.search else "lists_dispensers.errors_of_all"
+    return "lists_dispensers.errors_of_number" if request.search else "lists_dispensers.errors_of_all"
 
 
-def _file_or_number(asked: ListRequested) -> Mapping[str, Value]:
-    only = asked.only or ""
-    return {"file": int(only) if only.isdecimal() and len(only) < 19 else 0, "number": plain_number(asked.search or "")}
+def _error_parameters(request: ListRequested) -> Mapping[str, Value]:
+    only = request.only or ""
+    is_file_id = only.isdecimal() and len(only) <= _FILE_ID_DIGITS_MAX
+    return {"file": int(only) if is_file_id else 0, "number": plain_number(request.search or "")}
 
 
 @newest_first(
     owners.administrator,
     page=50,
     is_searchable=True,
-    query=_query_of_errors,
-    values=_file_or_number,
+    query=_choose_error_query,
+    values=_error_parameters,
 )
 async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequence[UncorrectedFile]:
     """Open errors by file and pharmacy; `only` takes a file, `search` a number."""
-    known = await register.by_number(context.tx, {row["number"] for row in rows}) or {}
-    listed = []
+    dispensers_by_number = await register.by_number(context.tx, {row["number"] for row in rows}) or {}
+    items = []
     for row in rows:
-        found = await context.tx.rows(
+        errors = await context.tx.rows(
             "lists_dispensers.checks", file=row["file"], number=row["number"], problem=row["problem"]
         )
-        checks = sorted({check for error in found for check in error["checks"].split()})
-        if pharmacy := known.get(row["number"]):
-            whose: tuple[str, str] | None = (row["number"], pharmacy.name)
-        else:
-            whose = await submissions.only_pharmacy(context.tx, row["file"])
-        dispenser, name = whose or (None, None)
+        failed_checks = sorted({check for error in errors for check in error["checks"].split()})
+        number_and_name: tuple[str, str] | None
+        if pharmacy := dispensers_by_number.get(row["number"]):
+            number_and_name = (row["number"], pharmacy.name)
+        else:  # the number is not registered, but the file may be from a single pharmacy
+            number_and_name = await submissions.only_pharmacy(context.tx, row["file"])
+        number, name = number_and_name or (None, None)
         gaps: Sequence[Gap] = ()
         if row["problem"] == "missing_days":
             gaps = await reporting_gaps.load_for_error(context.tx, row["file"], row["number"])
-        listed.append(shown(UncorrectedFile, row, dispenser=dispenser, name=name, checks=checks, gaps=_list_gaps(gaps)))
-    return listed
+        items.append(
+            shown(UncorrectedFile, row, dispenser=number, name=name, checks=failed_checks, gaps=_list_gaps(gaps))
+        )
+    return items
 
 
 @computed(owners.administrator)
 async def senders(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedSender]:
     """Senders of records in the settings; `only` takes any sender."""
-    names, only = configured_senders(context.programme), context.message.only
+    names = configured_senders(context.programme)
+    only = context.message.only
     if only:
         exists = await is_sender(context, only) or await context.tx.row("lists_dispensers.has_sent", sender=only)
         names = [only] if exists else []

@@ -1,4 +1,4 @@
-"""The list of the quarters' figures, for administrators. It only reads what a sweep has stored (rule 128)."""
+"""Define the administrators' list of quarterly statistics. It only reads what a scheduled job has stored (rule 128)."""
 
 from __future__ import annotations
 
@@ -17,6 +17,6 @@ from store.measures.figures import kept
 async def figures(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedFigures]:
     """Measures of the last eight quarters, with small cells hidden."""
     is_on = context.policy.figures_page
-    names = map(str, reversed(shown_quarters(context.today))) if is_on else ()
-    quarters = tuple([await kept(context.tx, name) for name in names])
+    quarter_names = map(str, reversed(shown_quarters(context.today))) if is_on else ()
+    quarters = tuple([await kept(context.tx, name) for name in quarter_names])
     return [ListedFigures(is_on=is_on, measures=LISTED_MEASURES, quarters=quarters)]

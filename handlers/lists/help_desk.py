@@ -1,4 +1,9 @@
-"""The lists of tickets and misconduct cases (rules 25, 64, 70 to 75)."""
+"""Define the lists of help desk tickets and misconduct cases (rules 25, 64, 70 to 75).
+
+A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
+``state`` and ``search`` filter. A step is one stored action (``act``) on a ticket or case. The column ``no`` is its
+internal row number.
+"""
 
 from __future__ import annotations
 
@@ -16,83 +21,95 @@ from store.contract import Row
 from store.help_desk import tickets as stored
 from store.help_desk.tickets import Act
 
-_OF_REQUESTER: Final = frozenset({"answered", "resolved", "closed", "reopened", "reply_received"})
+_ACTIONS_SHOWN_TO_REQUESTER: Final = frozenset({"answered", "resolved", "closed", "reopened", "reply_received"})
 """The steps of a ticket that its requester sees. The others have texts that the staff wrote for each other."""
-_OF_STAFF: Final[tuple[Act, ...]] = tuple(act for act in get_args(Act) if act != "reply_received")
-_ONLY_FOR_STAFF: Final = dict.fromkeys(("assignee", "escalated_to", "respond_by", "resolve_by"))
+_STAFF_ACTIONS: Final[tuple[Act, ...]] = tuple(action for action in get_args(Act) if action != "reply_received")
+_BLANKED_STAFF_FIELDS: Final = dict.fromkeys(("assignee", "escalated_to", "respond_by", "resolve_by"))
 
 
 @newest_first(owners.requester, page=20, query="lists_help_desk.own_tickets")
 async def tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTicket]:
     """One's own tickets with the answers."""
-    found = []
+    items = []
     for row in rows:
+        step_rows = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
         steps = [
-            shown(ListedStep, one, by=None, to=None, category=None)
-            for one in await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
-            if one["act"] in _OF_REQUESTER
+            shown(ListedStep, step_row, by=None, to=None, category=None)
+            for step_row in step_rows
+            if step_row["act"] in _ACTIONS_SHOWN_TO_REQUESTER
         ]
-        next_acts = await _possible(context, row, ["reply_received"])
-        found.append(shown(ListedTicket, row, steps=steps, next_acts=next_acts, **_ONLY_FOR_STAFF))
-    return found
+        next_acts = await _filter_allowed_actions(context, row, ["reply_received"])
+        items.append(shown(ListedTicket, row, steps=steps, next_acts=next_acts, **_BLANKED_STAFF_FIELDS))
+    return items
 
 
-def _tickets_query(asked: ListRequested) -> str:
-    if asked.only or asked.search:
+def _choose_ticket_query(request: ListRequested) -> str:
+    if request.only or request.search:
         return "lists_help_desk.found_tickets"
-    return "lists_help_desk.ended_tickets" if asked.state in ("resolved", "closed") else "lists_help_desk.open_tickets"
+    return (
+        "lists_help_desk.ended_tickets" if request.state in ("resolved", "closed") else "lists_help_desk.open_tickets"
+    )
 
 
 @oldest_first(
-    owners.staff, page=20, states=("open", "urgent", "resolved", "closed"), is_searchable=True, query=_tickets_query
+    owners.staff,
+    page=20,
+    states=("open", "urgent", "resolved", "closed"),
+    is_searchable=True,
+    query=_choose_ticket_query,
 )
 async def open_tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTicket]:
     """All open tickets, or those of a `state`; `search` takes a ticket's number or its requester's address."""
-    return [await _for_staff(context, row) for row in rows]
+    return [await _describe_ticket_for_staff(context, row) for row in rows]
 
 
-def _cases_query(asked: ListRequested) -> str:
-    if asked.only:
+def _choose_case_query(request: ListRequested) -> str:
+    if request.only:
         return "lists_help_desk.one_case"
-    return "lists_help_desk.closed_cases" if asked.state == "closed" else "lists_help_desk.unclosed_cases"
+    return "lists_help_desk.closed_cases" if request.state == "closed" else "lists_help_desk.unclosed_cases"
 
 
-@oldest_first(owners.administrator, page=20, states=("open", "referred", "closed"), query=_cases_query)
+@oldest_first(owners.administrator, page=20, states=("open", "referred", "closed"), query=_choose_case_query)
 async def conduct_cases(context: AnyContext, rows: Sequence[Row]) -> Sequence[ConductCase]:
     """Misconduct cases without an outcome, or those of a `state`; never one about the reader."""
     reader = context.message.administrator
     return [
-        await _case(context, row)
+        await _describe_case(context, row)
         for row in rows
         if not await is_about(context, reader, row["account_id"], row["account_email"])
     ]
 
 
-async def _for_staff(context: AnyContext, row: Row) -> ListedTicket:
+async def _describe_ticket_for_staff(context: AnyContext, row: Row) -> ListedTicket:
     steps = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
-    due = {one["what"]: one["due_at"] for one in await context.tx.rows("lists_help_desk.ticket_targets", no=row["no"])}
+    targets = await context.tx.rows("lists_help_desk.ticket_targets", no=row["no"])
+    deadlines = {target["what"]: target["due_at"] for target in targets}
     return shown(
         ListedTicket,
         row,
-        steps=[shown(ListedStep, one) for one in steps],
-        next_acts=await _possible(context, row, _OF_STAFF),
-        respond_by=due.get("response"),
-        resolve_by=due.get("resolution"),
+        steps=[shown(ListedStep, step_row) for step_row in steps],
+        next_acts=await _filter_allowed_actions(context, row, _STAFF_ACTIONS),
+        respond_by=deadlines.get("response"),
+        resolve_by=deadlines.get("resolution"),
     )
 
 
-async def _possible(context: AnyContext, row: Row, acts: Iterable[Act]) -> list[Act]:
+async def _filter_allowed_actions(context: AnyContext, row: Row, actions: Iterable[Act]) -> list[Act]:
     ticket = await stored.get(context.tx, row["ticket_id"])
     assert ticket is not None, "the query found it"
-    return [act for act in acts if not isinstance(next_state(ticket, act, context.today, context.policy), Refuse)]
+    return [
+        action
+        for action in actions
+        if not isinstance(next_state(ticket, action, context.today, context.policy), Refuse)
+    ]
 
 
-async def _case(context: AnyContext, row: Row) -> ConductCase:
+async def _describe_case(context: AnyContext, row: Row) -> ConductCase:
     steps = await context.tx.rows("lists_help_desk.case_steps", no=row["no"])
     return shown(
         ConductCase,
         row,
-        steps=[shown(ListedStep, one, category=None) for one in steps],
-        is_automatic=row["occasion"] is not None,
-        next_acts=[act for act, to in NEXT_OF_CASE[row["state"]].items() if not isinstance(to, Refuse)],
+        steps=[shown(ListedStep, step_row, category=None) for step_row in steps],
+        is_automatic=row["occasion"] is not None,  # only cases that the system opened have a deduplication key
+        next_acts=[action for action, outcome in NEXT_OF_CASE[row["state"]].items() if not isinstance(outcome, Refuse)],
     )

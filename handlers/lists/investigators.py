@@ -1,4 +1,8 @@
-"""Lists of what law enforcement needs before a request: its agencies' lists, trainings and cases (rules 8, 24)."""
+"""Define the lists for law enforcement: cases, and the agencies with their staff and training (rules 8, 24).
+
+A list is a paged, read-only query that a portal requests by name, and ``only`` selects one item. Each agency sends in a
+list of the people (members) who may register.
+"""
 
 from __future__ import annotations
 
@@ -22,25 +26,36 @@ async def cases(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedCase]:
 @newest_first(owners.administrator, page=50, is_searchable=True, query="lists_investigators.agencies")
 async def agencies(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAgency]:
     """Agencies that sent a list; with `only`, its people and their training."""
-    return [shown(ListedAgency, row, members=await _members(context, row)) for row in rows]
+    return [shown(ListedAgency, row, members=await _list_members(context, row)) for row in rows]
 
 
-async def _members(context: AnyContext, agency: Row) -> Sequence[AgencyMember] | None:
+async def _list_members(context: AnyContext, agency: Row) -> Sequence[AgencyMember] | None:
     if context.message.only is None:
         return None
     rows = await context.tx.rows("lists_investigators.members", agency_key=agency["agency_key"])
-    return [_member(context, row) for row in rows]
+    return [_describe_member(context, row) for row in rows]
 
 
-def _member(context: AnyContext, row: Row) -> AgencyMember:
-    if row["account_state"] is not None:
-        standing = row["account_state"] if row["account_state"] in ("active", "suspended") else "closed"
-    else:
-        standing = "applicant" if row["registration_state"] in PENDING else "not_registered"
+def _describe_member(context: AnyContext, row: Row) -> AgencyMember:
+    status = _member_status(row)
     needs_training = (
-        standing not in ("not_registered", "closed")
+        status not in ("not_registered", "closed")
         and row["trained_on"] is None
         and context.programme.roles.named(row["role"]).training
     )
-    applied_for = json.loads(row["applicant"] or "{}").get("agency_name")
-    return shown(AgencyMember, row, standing=standing, applied_for=applied_for, needs_training=needs_training)
+    registration_form = json.loads(row["applicant"] or "{}")
+    return shown(
+        AgencyMember,
+        row,
+        standing=status,
+        applied_for=registration_form.get("agency_name"),
+        needs_training=needs_training,
+    )
+
+
+def _member_status(row: Row) -> str:
+    """Return the state of a member's account, or how far they are from having one."""
+    account_state: str | None = row["account_state"]
+    if account_state is None:
+        return "applicant" if row["registration_state"] in PENDING else "not_registered"
+    return account_state if account_state in ("active", "suspended") else "closed"

@@ -1,4 +1,12 @@
-"""Decide who may read a list, and which rows belong to the reader (rules 7, 23, 47, 61)."""
+"""Decide who may read a list, and which rows belong to the reader (rules 7, 23, 47, 61).
+
+A list is a paged, read-only query. Each list names one of the functions in this module. The function refuses a reader
+of the wrong type, and returns the reader's "owner keys", such as an account ID or DEA numbers. The list's query then
+runs once for each key. Lists whose rows have no owner use the single key ``""``.
+
+A sender is the broker user that delivers a pharmacy's submissions. A contact is a person who is responsible for a
+pharmacy.
+"""
 
 from __future__ import annotations
 
@@ -33,23 +41,23 @@ READERS: Final[Mapping[str, str]] = MappingProxyType({
         "the sender itself, or `reader` or `address`: a pharmacy's contact, or who gets a sender's reports",
     ),
 })  # fmt: skip
-"""The field that names the reader of a list, by the name of the function that checks it."""
+"""For the documentation: which request field identifies the reader, by the name of the function that checks it."""
 
 
 async def anyone(_: AnyContext) -> Sequence[str]:
-    """Return one owner for all rows of a public list."""
+    """Allow everyone to see all rows."""
     return [""]
 
 
 async def prescriber(context: AnyContext) -> Sequence[str]:
-    """Return the numbers of the prescriber, or of the supervisor for whom a delegate reads (rules 7, 52)."""
-    actor = await check_reviewer(context, _named(context, "reader"), "reader")
+    """Return the identifying numbers of the prescriber, or of the supervisor on whose behalf a delegate reads (rules 7, 52)."""
+    actor = await check_reviewer(context, _require_field(context, "reader"), "reader")
     return list(await reviews.numbers_of(context.tx, actor.acts_for))
 
 
 async def account(context: AnyContext) -> Sequence[str]:
     """Return the reader's account."""
-    return [(await _account(context)).account_id]
+    return [(await _load_reader_account(context)).account_id]
 
 
 async def requester(context: AnyContext) -> Sequence[str]:
@@ -57,46 +65,48 @@ async def requester(context: AnyContext) -> Sequence[str]:
     if context.message.address is not None:
         return [normalise_address(context.message.address)]
     if context.message.applicant is None:
-        return [normalise_address((await _account(context)).email)]
-    known = await registrations.get(context.tx, context.message.applicant)
-    if known is None or known.verified_at is None:
+        return [normalise_address((await _load_reader_account(context)).email)]
+    registration = await registrations.get(context.tx, context.message.applicant)
+    if registration is None or registration.verified_at is None:
         raise Refuse("email_unverified", "The applicant has not verified an e-mail address.", field="applicant")
-    account = await accounts.get(context.tx, known.registration_id)  # its address may have changed since
-    return [normalise_address((account or known).email)]
+    account = await accounts.get(context.tx, registration.registration_id)  # its address may have changed since
+    return [normalise_address((account or registration).email)]
 
 
 async def applicant(context: AnyContext) -> Sequence[str]:
     """Return the registration of the reader."""
-    return [_named(context, "applicant")]
+    return [_require_field(context, "applicant")]
 
 
 async def administrator(context: AnyContext) -> Sequence[str]:
-    """Return one owner for all rows."""
-    _named(context, "administrator")
+    """Require an administrator, who may see all rows. The message's permission check has already verified the address."""
+    _require_field(context, "administrator")
     return [""]
 
 
 async def staff(context: AnyContext) -> Sequence[str]:
-    """Return one owner for all rows. Support staff read what they work on, and nothing else (rule 73)."""
+    """Require support staff or an administrator, who may see all rows of a help desk list (rule 73)."""
     return [""] if context.message.staff is not None else await administrator(context)
 
 
 async def submitter(context: AnyContext) -> Sequence[str]:
-    """Return the sender, or the senders whose reports go to the reader's address (rule 47)."""
+    """Return the requesting sender itself, or the senders whose file status reports go to the reader's address (rule 47)."""
     if isinstance(context.message, DispensationListRequested):
         return [context.envelope.sender]
     (address,) = await contact(context)
-    submitters = context.programme.submitters
-    named = [sender for sender, reports_to in submitters.items() if normalise_address(reports_to) == address]
-    by_contact = await dispensers.submitters_of_contact(context.tx, address)
-    return [*named, *(sender for sender in by_contact if sender not in submitters)]
+    submitters = context.programme.submitters  # maps a sender to the address that gets its reports
+    configured_senders = [
+        sender for sender, reports_to in submitters.items() if normalise_address(reports_to) == address
+    ]
+    pharmacy_senders = await dispensers.submitters_of_contact(context.tx, address)
+    return [*configured_senders, *(sender for sender in pharmacy_senders if sender not in submitters)]
 
 
 async def contact(context: AnyContext) -> Sequence[str]:
     """Return the address of the reader. The contact of a pharmacy needs no account."""
     if context.message.address is not None:
         await check_contact(context, context.message.address, "address")
-    return [normalise_address(context.message.address or (await _account(context)).email)]
+    return [normalise_address(context.message.address or (await _load_reader_account(context)).email)]
 
 
 async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
@@ -106,7 +116,7 @@ async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
         return senders
     (address,) = await contact(context)
     pharmacies = await dispensers.of_contact(context.tx, address)
-    return [*senders, *(OtherOwner(one.dispenser, "pharmacy") for one in pharmacies)]
+    return [*senders, *(OtherOwner(pharmacy.dispenser, "pharmacy") for pharmacy in pharmacies)]
 
 
 async def uploader(context: AnyContext) -> Sequence[str | OtherOwner]:
@@ -115,12 +125,12 @@ async def uploader(context: AnyContext) -> Sequence[str | OtherOwner]:
     return [*await reporter(context), *(OtherOwner(address, "contact") for address in addresses)]
 
 
-async def _account(context: AnyContext) -> Account:
-    return await active_account(context, _named(context, "reader"), field="reader")
+async def _load_reader_account(context: AnyContext) -> Account:
+    return await active_account(context, _require_field(context, "reader"), field="reader")
 
 
-def _named(context: AnyContext, field: str) -> str:
-    """Return the reader, if the message names one of the right group."""
+def _require_field(context: AnyContext, field: str) -> str:
+    """Return the field of the request that identifies the reader. Refuse the request if it is missing."""
     value: str | None = getattr(context.message, field)
     if value is None:
         raise Refuse("field_missing", f"This list needs the field {field}.", field=field)

@@ -1,4 +1,9 @@
-"""Lists with patients: reviews that are due, and alerts (rules 28, 29, 55)."""
+"""Define the lists that name patients: reviews that are due, and clinical alerts (rules 28, 29, 55).
+
+A list is a paged, read-only query that a portal requests by name. A review is a prescriber's required look at the
+report of a patient under ongoing treatment. A fill is one dispensed prescription. A patient ID consists of a key, which
+is a hash of the name, birth date and sex, and a suffix (``part``) that separates different people with the same key.
+"""
 
 from __future__ import annotations
 
@@ -26,61 +31,64 @@ _FILLS_MAX: Final = 500
 @oldest_first(owners.prescriber, page=25, states=("open",))
 async def reviews_due(context: AnyContext, rows: Sequence[Row]) -> Sequence[DueReview]:
     """Reviews that are due soon or overdue. A review is not overdue if the last supply ended before its due date."""
-    found = []
+    items = []
     for row in rows:
         filled_on = date.fromisoformat(row["last_filled_on"])
-        found.append(shown(DueReview, row, patient=await _patient(context, row["patient_id"], filled_on, filled_on)))
-    return found
+        patient = await _describe_patient(context, row["patient_id"], from_on=filled_on, to_on=filled_on)
+        items.append(shown(DueReview, row, patient=patient))
+    return items
 
 
 @newest_first(owners.prescriber, page=25, by_day=True)
 async def alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[RaisedAlert]:
     """Clinical alerts about one's own patients."""
-    return [shown(RaisedAlert, row, patient=await _recent_patient(context, row["patient_id"])) for row in rows]
+    return [shown(RaisedAlert, row, patient=await _describe_recent_patient(context, row["patient_id"])) for row in rows]
 
 
 @newest_first(
-    owners.administrator, page=25, query=lambda asked: "lists.posted_alert" if asked.only else "lists.posted_alerts"
+    owners.administrator, page=25, query=lambda request: "lists.posted_alert" if request.only else "lists.posted_alerts"
 )
 async def posted_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[PostedAlert]:
     """Alerts that users posted about patients."""
-    found = []
+    items = []
     for row in rows:
         _, patient_id = await patients.resolve(context.tx, row["patient_key"], row["part"])
-        found.append(shown(PostedAlert, row, patient=await _recent_patient(context, patient_id)))
-    return found
+        items.append(shown(PostedAlert, row, patient=await _describe_recent_patient(context, patient_id)))
+    return items
 
 
 @newest_first(owners.account, page=25)
 async def own_alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[PostedAlert]:
     """One's own alerts about patients, also withdrawn ones."""
-    found = []
+    items = []
     for row in rows:
         patient = ListedPatient(patient_id=row["patient_key"] + row["part"])
-        if row["reports"]:  # otherwise an alert would turn any id into a name
+        # Show the name only if the user has had a report on this patient. Otherwise an alert would reveal the name behind any ID.
+        if row["reports"]:
             _, patient_id = await patients.resolve(context.tx, row["patient_key"], row["part"])
-            patient = await _recent_patient(context, patient_id)
-        found.append(shown(PostedAlert, row, patient=patient))
-    return found
+            patient = await _describe_recent_patient(context, patient_id)
+        items.append(shown(PostedAlert, row, patient=patient))
+    return items
 
 
-async def _recent_patient(context: AnyContext, patient_id: str) -> ListedPatient:
-    return await _patient(context, patient_id, context.today - _YEAR, context.today)
+async def _describe_recent_patient(context: AnyContext, patient_id: str) -> ListedPatient:
+    return await _describe_patient(context, patient_id, context.today - _YEAR, context.today)
 
 
-async def _patient(context: AnyContext, patient_id: str, from_on: date, to_on: date) -> ListedPatient:
-    """Return the patient as the newest fill between two days describes them. Without a fill, only the id is known.
+async def _describe_patient(context: AnyContext, patient_id: str, from_on: date, to_on: date) -> ListedPatient:
+    """Return the patient's name and birth date from their newest fill in a period. Without a fill, only the ID is returned.
 
-    A prescriber needs a fill with their own name, because anybody can write a public number on a form.
+    In a prescriber's lists, some fill must also carry the prescriber's name, because anyone can put a public number on
+    a form.
     """
-    owned = await load_record_set(context.tx, [patient_id])
-    found = await fills.of_keys(context.tx, owned.keys, from_on=from_on, to_on=to_on, most=_FILLS_MAX)
+    record_set = await load_record_set(context.tx, [patient_id])
+    fill_rows = await fills.of_keys(context.tx, record_set.keys, from_on=from_on, to_on=to_on, most=_FILLS_MAX)
     if context.message.list in ("reviews_due", "alerts"):
         actor = await actor_of(context, context.message.reader, context.message.on_behalf_of, field="reader")
-        if not any(await match_prescriber_names(context.tx, actor.acts_for, found)):
-            found = ()
-    for row in sorted(found, key=lambda row: str(row["filled_on"]), reverse=True):
-        if owned.has(read_patient_record(row)):
+        if not any(await match_prescriber_names(context.tx, actor.acts_for, fill_rows)):
+            fill_rows = ()
+    for row in sorted(fill_rows, key=lambda row: str(row["filled_on"]), reverse=True):
+        if record_set.has(read_patient_record(row)):  # a fill with the same key may belong to a namesake
             return ListedPatient(
                 patient_id=patient_id,
                 last_name=repair_encoding(row["patient_last_name"]),

@@ -1,4 +1,4 @@
-"""The list that describes the programme to portals. Everybody may read it (rules 3, 26, 30)."""
+"""Define the public list that describes the program to portals: its roles, password rules and contact (rules 3, 26, 30)."""
 
 from __future__ import annotations
 
@@ -17,29 +17,31 @@ from store.contract import Row
 @computed(owners.anyone)
 async def programme(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedProgramme]:
     """Roles with their fields and steps, the password rules, and the program's contact."""
-    policy, current = context.policy, await terms.in_force(context.tx, context.today)
+    policy = context.policy
+    current_terms = await terms.in_force(context.tx, context.today)
+    # An empty password meets no requirement, so checking it lists them all.
     password = PasswordRules(
         length_min=policy.password_length_min, needs=weaknesses("", policy), days=policy.password_days
     )
-    described = ListedProgramme(
+    description = ListedProgramme(
         office=context.programme.office,
-        roles=tuple(map(_offered, context.programme.roles)),
+        roles=tuple(map(_describe_role, context.programme.roles)),
         password=password,
-        terms_version=None if current is None else current.version,
+        terms_version=None if current_terms is None else current_terms.version,
         time_zone=policy.time_zone,
         veterinarian_report_days=policy.veterinarian_report_days,
         state=policy.state,
     )
-    return [described]
+    return [description]
 
 
-def _offered(role: Role) -> OfferedRole:
-    needs: Mapping[Step, bool] = {
+def _describe_role(role: Role) -> OfferedRole:
+    is_step_required: Mapping[Step, bool] = {
         "documents": role.documents,
         "supervisor": role.supervisor,
         "agency_list": role.agency_list,
         "authorisation": role.authorised,
         "training": role.training,
     }
-    steps = tuple(step for step, is_needed in needs.items() if is_needed)
+    steps = tuple(step for step, is_needed in is_step_required.items() if is_needed)
     return OfferedRole(name=role.name, group=role.group, fields=role.fields, steps=steps)

@@ -1,4 +1,13 @@
-"""Read one page of a list. Every list takes this path: check the reader, read the rows, note the patients, encrypt."""
+"""Register lists, and read one page of a list.
+
+A list is a paged, read-only query that a portal or a sender requests by name. Every list takes the same steps: check
+the reader, load the rows, convert them to response models, record which patients were shown, and encrypt the page for a
+person.
+
+An "owner" is a key that selects the rows a reader may see, such as their account ID. The list's SQL statement runs once
+for each of the reader's owners. Paging uses a cursor: each row has a sort key in the column ``mark``, and a request's
+``after`` is the cursor of the last row on the previous page. In a request, ``only`` selects one item by ID.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +34,11 @@ from store.reviews import reviews
 
 
 class OtherOwner(NamedTuple):
-    """An owner of another sort than the list's usual ones."""
+    """An owner that needs another SQL statement than the list's usual one."""
 
     key: str
     sort: str
+    """The type of the owner, such as ``pharmacy``. It selects the statement from the list's ``other_queries``."""
 
 
 Owners = Callable[[AnyContext], Awaitable[Sequence[str | OtherOwner]]]
@@ -37,31 +47,29 @@ Build = Callable[[AnyContext, Sequence[Row]], Awaitable[Sequence[Any]]]
 B = TypeVar("B", bound=Build)
 S = TypeVar("S", bound=Shown)
 
-_NUMBER_MAX: Final = 1 << 62
-_PAST_ALL_DAYS: Final = "9999"
-"""Marks that are texts begin with a day. A letter or sign would come before them in some collations of PostgreSQL."""
+_NUMERIC_CURSOR_MAX: Final = 1 << 62
+_DATE_CURSOR_MAX: Final = "9999"
+"""Sorts after every cursor that begins with a date. A letter or symbol would sort before them in some PostgreSQL collations."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReadableList:
-    """One list: whose rows, how a row is shown, and the size of a page.
-
-    Its query reads the rows of one owner behind a mark, the key by which they are sorted.
-
-    ``first`` is the mark before the first page. It is a number or a text, as the marks of the query are.
-    """
+    """The definition of one list."""
 
     owners: Owners
     build: Build
+    """Converts the rows of a page to response models."""
     page: int
+    """The page size. It is 0 for a list that has no query of its own."""
     first: str | int
+    """The cursor that comes before the first page. It is the empty string for ascending order."""
     query: str | Callable[[ListRequested], str] = ""
     """The statement, or a function that chooses it, so that each filter has its index. Empty: ``lists.<name>``."""
     states: tuple[str, ...] = ()
     """The values that ``state`` may have."""
     is_searchable: bool = False
     values: Callable[[ListRequested], Mapping[str, Value]] | None = None
-    """Return further parameters of the query."""
+    """Returns additional parameters for the query."""
     is_slow: bool = False
     """The list is read after the commit, in a read transaction, so that no writer waits. It must not name patients."""
     other_queries: Mapping[str, str] = field(default_factory=dict)
@@ -84,12 +92,15 @@ class Options(TypedDict, total=False):
 
 
 def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: Unpack[Options]) -> Callable[[B], B]:
-    """Register a list. The function has its name, and returns what the reader sees of some rows."""
-    return _register(owners, page, _PAST_ALL_DAYS if by_day else _NUMBER_MAX, options)
+    """Register a list in descending order. The decorated function gives the list its name, and converts its rows.
+
+    ``page`` is the page size. ``by_day`` says that the cursor is a text that begins with a date, instead of a number.
+    """
+    return _register(owners, page, _DATE_CURSOR_MAX if by_day else _NUMERIC_CURSOR_MAX, options)
 
 
 def oldest_first(owners: Owners, *, page: int, **options: Unpack[Options]) -> Callable[[B], B]:
-    """Register a list whose first rows are the most urgent ones."""
+    """Register a list in ascending order, so that the most urgent rows come first."""
     return _register(owners, page, "", options)
 
 
@@ -98,17 +109,18 @@ def computed(owners: Owners, **options: Unpack[Options]) -> Callable[[B], B]:
     return _register(owners, 0, "", options)
 
 
-def _register(owners: Owners, page: int, first: str | int, options: Options) -> Callable[[B], B]:
+def _register(owners: Owners, page: int, first_cursor: str | int, options: Options) -> Callable[[B], B]:
     def register(build: B) -> B:
-        readable[build.__name__] = ReadableList(owners, build, page, first, **options)
+        readable[build.__name__] = ReadableList(owners, build, page, first_cursor, **options)
         return build
 
     return register
 
 
 async def _sealed_page(context: AnyContext) -> Mapping[str, JsonValue]:
+    """Return the requested page, encrypted with the key that the request supplies for its reply."""
     key = validate_reply_key(context.message.answer_key)
-    page = await _read(context)
+    page = await _read_page(context)
     return {"sealed": seal(page.model_dump_json(exclude_none=True), key)}
 
 
@@ -117,90 +129,103 @@ async def _sealed_page(context: AnyContext) -> Mapping[str, JsonValue]:
 )
 async def list_requested(context: HandlerContext[ListRequested]) -> Done:
     """Return a page of a list to a user, encrypted (rules 60, 108)."""
-    one = readable[context.message.list]
-    if not one.is_slow:
+    definition = readable[context.message.list]
+    if not definition.is_slow:
         return Done(await _sealed_page(context))
-    validate_reply_key(context.message.answer_key)  # nothing can be refused after the commit
-    await one.owners(context)
-    _parameters(context, one)
+    # A slow list is read after the commit, when it is too late to refuse. So run all of its checks now.
+    validate_reply_key(context.message.answer_key)
+    await definition.owners(context)
+    _build_query_parameters(context, definition)
     return Done()
 
 
 @handles(DispensationListRequested, only_reads=True)
 async def list_of_sender(context: HandlerContext[DispensationListRequested]) -> Done:
     """Return a page of the sender's own submissions, errors or missing days (rules 42, 47)."""
-    page = await _read(context)
+    page = await _read_page(context)
     return Done(page.model_dump(mode="json", exclude_none=True))
 
 
-async def _read(context: AnyContext) -> ListPage:
-    """Return the page that the message asks for. The store notes who saw which patient (rule 60)."""
+async def _read_page(context: AnyContext) -> ListPage:
+    """Return the requested page, and record who saw which patient (rule 60)."""
     message = context.message
-    one = readable[message.list]
-    owners = await one.owners(context)
-    values = _parameters(context, one)
-    rows = await _rows(context, one, owners, values) if one.page else []
-    items = await one.build(context, rows[: one.page])
-    await _note_patients(context, items)
-    following = str(rows[one.page - 1]["mark"]) if len(rows) > one.page else None
-    return ListPage(message_id=context.envelope.own_id, list=message.list, items=tuple(items), next=following)
+    definition = readable[message.list]
+    owners = await definition.owners(context)
+    values = _build_query_parameters(context, definition)
+    rows = await _load_rows(context, definition, owners, values) if definition.page else []
+    items = await definition.build(context, rows[: definition.page])
+    await _record_patient_access(context, items)
+    next_cursor = str(rows[definition.page - 1]["mark"]) if len(rows) > definition.page else None
+    return ListPage(message_id=context.envelope.own_id, list=message.list, items=tuple(items), next=next_cursor)
 
 
-async def _rows(
-    context: AnyContext, one: ReadableList, owners: Sequence[str | OtherOwner], values: Mapping[str, Value]
+async def _load_rows(
+    context: AnyContext, definition: ReadableList, owners: Sequence[str | OtherOwner], values: Mapping[str, Value]
 ) -> list[Row]:
     """Return the rows of a page, and at least one more if another page follows."""
-    message = context.message
-    query = one.query(message) if callable(one.query) else one.query or f"lists.{message.list}"
-    rows = [
-        row for owner in owners if isinstance(owner, str) for row in await context.tx.rows(query, owner=owner, **values)
-    ]
-    for key, sort in (owner for owner in owners if isinstance(owner, OtherOwner)):
-        found = {row["mark"] for row in rows}  # a row can have several owners
-        more = await context.tx.rows(one.other_queries[sort], owner=key, **values)
-        rows += [row for row in more if row["mark"] not in found]
+    query = _choose_query(definition, context)
+    rows: list[Row] = []
+    for owner in owners:
+        if isinstance(owner, str):
+            rows += await context.tx.rows(query, owner=owner, **values)
+    for owner in owners:
+        if isinstance(owner, OtherOwner):
+            seen_cursors = {row["mark"] for row in rows}  # a row can have several owners
+            other_rows = await context.tx.rows(definition.other_queries[owner.sort], owner=owner.key, **values)
+            rows += [row for row in other_rows if row["mark"] not in seen_cursors]
     if len(owners) > 1:
-        rows.sort(key=lambda row: row["mark"], reverse=one.first != "")
+        is_descending = definition.first != ""
+        rows.sort(key=lambda row: row["mark"], reverse=is_descending)
     return rows
 
 
-def _parameters(context: AnyContext, one: ReadableList) -> Mapping[str, Value]:
-    """Return what the query may use besides the owner. Refuse a filter or mark that does not fit the list."""
+def _choose_query(definition: ReadableList, context: AnyContext) -> str:
+    """Return the name of the SQL statement for this request."""
+    if callable(definition.query):
+        return definition.query(context.message)
+    return definition.query or f"lists.{context.message.list}"
+
+
+def _build_query_parameters(context: AnyContext, definition: ReadableList) -> Mapping[str, Value]:
+    """Return the query's parameters except for the owner. Refuse a filter or cursor that does not fit the list."""
     message = context.message
     values = {
-        "most": one.page + 1,
-        "after": _after(message.after, one.first),
-        **_filters(one, message),
-        **_days(context),
+        "most": definition.page + 1,  # the extra row shows whether another page follows
+        "after": _parse_cursor(message.after, definition.first),
+        **_build_filter_parameters(definition, message),
+        **_build_date_parameters(context),
     }
-    return values if one.values is None else {**values, **one.values(message)}
+    return values if definition.values is None else {**values, **definition.values(message)}
 
 
-def _filters(one: ReadableList, message: ListRequested | DispensationListRequested) -> Mapping[str, str]:
+def _build_filter_parameters(
+    definition: ReadableList, message: ListRequested | DispensationListRequested
+) -> Mapping[str, str]:
     """Return the filters as the queries take them: empty if not given, and ``search`` also as a pattern for LIKE."""
     state, search = (message.state, message.search) if isinstance(message, ListRequested) else (None, None)
-    if state and state not in one.states:
-        offered = f"one of {', '.join(one.states)}" if one.states else "no state"
+    if state and state not in definition.states:
+        offered = f"one of {', '.join(definition.states)}" if definition.states else "no state"
         raise Refuse("not_valid", f"This list takes {offered}.", field="state")
-    if search and not one.is_searchable:
+    if search and not definition.is_searchable:
         raise Refuse("not_valid", "This list cannot be searched.", field="search")
     words = " ".join((search or "").lower().split())
-    pattern = "%" + re.sub(r"[!%_]", r"!\g<0>", words) + "%"
+    pattern = "%" + re.sub(r"[!%_]", r"!\g<0>", words) + "%"  # the queries use ``!`` as the escape character
     return {"only": message.only or "", "state": state or "", "search": words, "pattern": pattern}
 
 
-def _after(mark: str | None, first: str | int) -> str | int:
+def _parse_cursor(cursor: str | None, first_cursor: str | int) -> str | int:
     """Return where the page begins."""
-    if mark is None or isinstance(first, str):
-        return mark or first
-    if not mark.isdecimal() or int(mark) > _NUMBER_MAX:
+    if cursor is None or isinstance(first_cursor, str):
+        return cursor or first_cursor
+    if not cursor.isdecimal() or int(cursor) > _NUMERIC_CURSOR_MAX:
         raise Refuse("not_valid", "This is not the value of `next` in a page of this list.", field="after")
-    return int(mark)
+    return int(cursor)
 
 
-def _days(context: AnyContext) -> Mapping[str, Value]:
+def _build_date_parameters(context: AnyContext) -> Mapping[str, Value]:
     """Return the days that the queries compare with."""
-    policy, today = context.policy, context.today
+    policy = context.policy
+    today = context.today
     return {
         "today": today.isoformat(),
         "due_to": (today + timedelta(days=max(policy.review_reminder_days, default=0))).isoformat(),
@@ -210,17 +235,25 @@ def _days(context: AnyContext) -> Mapping[str, Value]:
     }
 
 
-async def _note_patients(context: AnyContext, items: Iterable[Item]) -> None:
+async def _record_patient_access(context: AnyContext, items: Iterable[Item]) -> None:
+    """Record that the reader has seen each patient on the page."""
     message = context.message
-    for patient_id in dict.fromkeys(patient.patient_id for one in items if (patient := getattr(one, "patient", None))):
-        key, part = split_patient_id(patient_id)
+    patients = (getattr(item, "patient", None) for item in items)
+    for patient_id in dict.fromkeys(patient.patient_id for patient in patients if patient):
+        patient_key, suffix = split_patient_id(patient_id)
         await reviews.note_query(
-            context.tx, key, part=part, requester_id=getattr(message, message.acting), on_behalf_of=message.on_behalf_of,
-            case_number=None, now=context.now, seq=context.seq,
-        )  # fmt: skip
+            context.tx,
+            patient_key,
+            part=suffix,
+            requester_id=getattr(message, message.acting),  # ``acting`` names the field that identifies the reader
+            on_behalf_of=message.on_behalf_of,
+            case_number=None,
+            now=context.now,
+            seq=context.seq,
+        )
 
 
 def shown(model: type[S], row: Row, **more: object) -> S:
-    """Return a row as the reader sees it. The columns have the names of the fields, except those in ``more``."""
+    """Build a response model from a row. Each field comes from the keyword argument of its name, or else from the column."""
     columns = {name: row[name] for name in model.model_fields if name not in more}
     return model.model_validate(columns | more, strict=False)

@@ -1,4 +1,10 @@
-"""Lists of registrations: an applicant's own, and all of them for administrators (rules 6, 11, 62)."""
+"""Define the lists of registrations: an applicant's own, and all of them for administrators (rules 6, 11, 62).
+
+A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
+``state`` and ``search`` filter. A registration is an application for an account. It is pending until it is approved,
+rejected, withdrawn or expired, and its role determines the requirements: documents, a supervisor, a law enforcement
+agency's list, or training.
+"""
 
 from __future__ import annotations
 
@@ -9,12 +15,12 @@ from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.reading import oldest_first, shown
 from handlers.registration.form import version_of, warnings_about
-from handlers.registration.states import PENDING, STEPS, Pending, expires_on, missing
+from handlers.registration.states import PENDING, STEPS, Pending, Requirement, expires_on, missing
 from handlers.registration.transitions import facts_of, role_of
 from messages.list import AskedSupervisor, ListedDocument, ListedRegistration, ListRequested, Question
 from messages.lists.registrations import Need
 from store.accounts import delegates
-from store.contract import Row
+from store.contract import Row, Transaction
 from store.registration import agencies, documents
 from store.registration import registrations as stored
 
@@ -22,65 +28,89 @@ from store.registration import registrations as stored
 @oldest_first(owners.applicant, page=1, query="lists_registrations.own")
 async def registration(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedRegistration]:
     """One's own registration: its state, and what is missing."""
-    return [await _listed(context, row, is_for_administrator=False) for row in rows]
+    return [await _describe_registration(context, row, is_for_administrator=False) for row in rows]
 
 
-def _query(asked: ListRequested) -> str:
-    if asked.only:
+def _choose_query(request: ListRequested) -> str:
+    if request.only:
         return "lists_registrations.one"
-    if asked.search:
+    if request.search:
         return "lists_registrations.found"
-    if asked.state == "all":
+    if request.state == "all":
         return "lists_registrations.all"
-    if asked.state == "pending":
+    if request.state == "pending":
         return "lists_registrations.pending"
-    return "lists_registrations.in_state" if asked.state else "lists_registrations.waiting"
+    return "lists_registrations.in_state" if request.state else "lists_registrations.waiting"
 
 
 @oldest_first(
     owners.administrator,
     page=20,
-    query=_query,
+    query=_choose_query,
     states=("all", "pending", *get_args(Pending), *get_args(stored.Closed)),
     is_searchable=True,
     is_slow=True,
 )
 async def registrations(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedRegistration]:
     """Registrations with form, documents and warnings. Without a filter, those that wait for a decision."""
-    return [await _listed(context, row, is_for_administrator=True) for row in rows]
+    return [await _describe_registration(context, row, is_for_administrator=True) for row in rows]
 
 
-async def _listed(context: AnyContext, row: Row, *, is_for_administrator: bool) -> ListedRegistration:
-    tx, registration_id = context.tx, row["registration_id"]
-    known = await stored.get(tx, registration_id)
-    assert known is not None, "the query found it"
-    is_pending, role = known.state in PENDING, role_of(context, known)
-    facts = await facts_of(tx, known) if is_pending else None
-    lacks = missing(facts, role) if facts else ()
-    may_expire = STEPS["time_is_up"][known.state] == "possible"
-    hidden = {} if is_for_administrator else {"added_by": None}
+async def _describe_registration(context: AnyContext, row: Row, *, is_for_administrator: bool) -> ListedRegistration:
+    """Return a registration with its unmet requirements. Only administrators see warnings and the names of staff."""
+    tx = context.tx
+    registration_id = row["registration_id"]
+    application = await stored.get(tx, registration_id)
+    assert application is not None, "the query found it"
+    role = role_of(context, application)
+
+    unmet: Sequence[Requirement] = ()
+    listing_agencies = None
+    warnings = None
+    if application.state in PENDING:
+        progress = await facts_of(tx, application)
+        unmet = missing(progress, role)
+        if role.agency_list:
+            # These agencies list the applicant, although the form names another one.
+            listing_agencies = progress.listed_by or None
+        if is_for_administrator:
+            warnings = [warning async for warning in warnings_about(context, application)]
+    can_expire = STEPS["time_is_up"][application.state] == "possible"
+
     return shown(
         ListedRegistration,
         row,
-        form=known.applicant,
-        form_version=version_of(known.applicant),
-        missing=[one.text for one in lacks],
-        needs=[Need(field=one.field, code=one.code, text=one.text) for one in lacks],
-        warnings=[one async for one in warnings_about(context, known)] if is_for_administrator and is_pending else None,
-        listed_by=facts.listed_by if facts and facts.listed_by and role.agency_list else None,
+        form=application.applicant,
+        form_version=version_of(application.applicant),
+        missing=[requirement.text for requirement in unmet],
+        needs=[Need(field=requirement.field, code=requirement.code, text=requirement.text) for requirement in unmet],
+        warnings=warnings,
+        listed_by=listing_agencies,
         trained=await agencies.is_trained(tx, registration_id) if role.training else None,
         decided_by=row["decided_by"] if is_for_administrator else None,
-        expires_on=expires_on(known.state_since, context.policy) if may_expire else None,
-        supervisors=[
-            AskedSupervisor(id=one.supervisor_id, name=one.name, email=one.email, state=one.state)
-            for one in await delegates.links(tx, registration_id)
-        ],
-        documents=[
-            shown(ListedDocument, one, lacks=(one["lacks"] or "").split(), **hidden)
-            for one in await documents.listed(tx, registration_id)
-        ],
-        questions=[
-            shown(Question, one, is_open=one["answered_at"] is None)
-            for one in await stored.questions(tx, registration_id)
-        ],
+        expires_on=expires_on(application.state_since, context.policy) if can_expire else None,
+        supervisors=await _list_supervisors(tx, registration_id),
+        documents=await _list_documents(tx, registration_id, is_for_administrator=is_for_administrator),
+        questions=await _list_questions(tx, registration_id),
     )
+
+
+async def _list_supervisors(tx: Transaction, registration_id: str) -> list[AskedSupervisor]:
+    links = await delegates.links(tx, registration_id)
+    return [
+        AskedSupervisor(id=link.supervisor_id, name=link.name, email=link.email, state=link.state) for link in links
+    ]
+
+
+async def _list_documents(tx: Transaction, registration_id: str, *, is_for_administrator: bool) -> list[ListedDocument]:
+    blanked_fields = {} if is_for_administrator else {"added_by": None}
+    items = []
+    for row in await documents.listed(tx, registration_id):
+        deficiencies = (row["lacks"] or "").split()
+        items.append(shown(ListedDocument, row, lacks=deficiencies, **blanked_fields))
+    return items
+
+
+async def _list_questions(tx: Transaction, registration_id: str) -> list[Question]:
+    rows = await stored.questions(tx, registration_id)
+    return [shown(Question, row, is_open=row["answered_at"] is None) for row in rows]

@@ -1,4 +1,12 @@
-"""Lists of pharmacies and their senders: submissions, records to correct, and days without a report (rules 42, 47)."""
+"""Define the lists for pharmacies and their senders: submissions, records to correct, and unreported days (rules 42, 47).
+
+A list is a paged, read-only query. A person requests it with ``ListRequested``, and a sender (the broker user that
+delivers files) with another message. A submission is a file or a batch of records, and its ``report`` is our file
+status report.
+
+In a submission's row, ``seq`` is its message number, ``mark`` is its own number, ``contact`` is the address of the
+person who entered it in the portal, if any, and ``is_alone`` says that it contains only the reader's pharmacy.
+"""
 
 from __future__ import annotations
 
@@ -28,45 +36,61 @@ from store.dispensing.drugs import by_ndc
 )
 async def submissions(context: AnyContext, rows: Sequence[Row]) -> Sequence[Submission]:
     """One's own files and lists of records, with their reports."""
-    found = []
-    for row, numbers in await _with_own_numbers(context, rows):
-        report, waiting = json.loads(row["report"]), row["open_errors"]
-        if numbers is not None:
-            report, waiting = restrict_result(report, numbers), await stored.count_open(context.tx, row["seq"], numbers)
-        fill, days = await _fill(context, row, report), await _zero_days(context, row, report)
-        entered_by = row["contact"] or None
-        found.append(
-            shown(Submission, row, report=report, open_errors=waiting, fill=fill, zero_days=days, entered_by=entered_by)
+    items = []
+    for row, visible_numbers in await _pair_with_visible_pharmacies(context, rows):
+        report = json.loads(row["report"])
+        open_error_count = row["open_errors"]
+        if visible_numbers is not None:  # hide the other pharmacies in the same file
+            report = restrict_result(report, visible_numbers)
+            open_error_count = await stored.count_open(context.tx, row["seq"], visible_numbers)
+        item = shown(
+            Submission,
+            row,
+            report=report,
+            open_errors=open_error_count,
+            fill=await _load_entered_fill(context, row, report),
+            zero_days=await _load_zero_report_periods(context, row, report),
+            entered_by=row["contact"] or None,
         )
-    return found
+        items.append(item)
+    return items
 
 
-async def _fill(context: AnyContext, row: Row, report: Mapping[str, Any]) -> OwnFill | None:
-    """Return the record of a submission from a form. A correction has two, if it voids one."""
-    if not (row["contact"] and row["is_alone"] and [block["total"] for block in report["pharmacies"]] in ([1], [2])):
+async def _load_entered_fill(context: AnyContext, row: Row, report: Mapping[str, Any]) -> OwnFill | None:
+    """Return the record that a person entered in the portal's form. A correction has two records if it voids the old one."""
+    if not (row["contact"] and row["is_alone"]):
+        return None
+    record_counts = [pharmacy["total"] for pharmacy in report["pharmacies"]]
+    if record_counts not in ([1], [2]):
         return None
     fill = await context.tx.row("lists.fill_of_submission", seq=row["seq"])
     return None if fill is None else shown(OwnFill, fill, is_active=fill["state"] == "active")
 
 
-async def _zero_days(context: AnyContext, row: Row, report: Mapping[str, Any]) -> Sequence[tuple[str, str]] | None:
+async def _load_zero_report_periods(
+    context: AnyContext, row: Row, report: Mapping[str, Any]
+) -> Sequence[tuple[str, str]] | None:
+    """Return the periods for which a zero report states that nothing was dispensed. Only people get them, not senders."""
     if report["verdict"] != "zero_report" or not isinstance(context.message, ListRequested):
         return None
     periods = await context.tx.rows("lists.zero_days_of_submission", seq=row["seq"])
     return [(period["period_from"], period["period_to"]) for period in periods] or None
 
 
-async def _with_own_numbers(context: AnyContext, rows: Sequence[Row]) -> Sequence[tuple[Row, set[str] | None]]:
-    """Return each submission with the reader's pharmacies in it, or with None if all of it is the reader's."""
-    keys = await owners.reporter(context)
-    senders = {key for key in keys if isinstance(key, str)}
-    own = [key.key for key in keys if not isinstance(key, str)]
-    return [
-        (row, None)
-        if row["is_alone"] or (row["sender"] in senders and not row["contact"])
-        else (row, await stored.numbers_in(context.tx, row["mark"], own))
-        for row in rows
-    ]
+async def _pair_with_visible_pharmacies(
+    context: AnyContext, rows: Sequence[Row]
+) -> Sequence[tuple[Row, set[str] | None]]:
+    """Pair each submission with the numbers of the reader's pharmacies in it, or with None if the reader may see all of it."""
+    owner_keys = await owners.reporter(context)
+    senders = {owner for owner in owner_keys if isinstance(owner, str)}
+    pharmacy_keys = [owner.key for owner in owner_keys if not isinstance(owner, str)]
+    pairs: list[tuple[Row, set[str] | None]] = []
+    for row in rows:
+        if row["is_alone"] or (row["sender"] in senders and not row["contact"]):
+            pairs.append((row, None))
+        else:
+            pairs.append((row, await stored.numbers_in(context.tx, row["mark"], pharmacy_keys)))
+    return pairs
 
 
 @newest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.open_errors_of_pharmacy"})
@@ -82,7 +106,7 @@ async def _describe_error(context: AnyContext, row: Row, report: Mapping[str, An
         OpenError,
         row,
         checks=row["checks"].split(),
-        faults=_faults(report, row),
+        faults=_list_validation_errors(report, row),
         error_id=row["mark"] if is_for_person else None,
         stored_fills=await _list_stored_fills(context, row) if is_for_person and context.message.only else None,
     )
@@ -105,19 +129,21 @@ async def _list_stored_fills(context: AnyContext, error: Row) -> list[OwnFill]:
     return [shown(OwnFill, row, is_active=True) for row in rows]
 
 
-def _faults(report: Mapping[str, Any], row: Row) -> Sequence[Mapping[str, Any]]:
+def _list_validation_errors(report: Mapping[str, Any], row: Row) -> Sequence[Mapping[str, Any]]:
     if row["problem"] == "failed_file":
-        return [fault for fault in report["faults"] if fault["severity"] != "warning"]
+        return [error for error in report["faults"] if error["severity"] != "warning"]
     return list_record_errors(report, row["dispenser"], row["prescription_number"], row["filled_on"])
 
 
 @oldest_first(owners.reporter, page=50, other_queries={"pharmacy": "lists.missing_days_of_pharmacy"})
 async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[MissingDays]:
     """One's own pharmacies without a report for some days."""
+    # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     items = []
     for dispenser in await dispensers.with_periods(context.tx, rows):
         key = dispenser.dispenser
+        # A gap is an unreported period between two submissions. The overdue period is the one since the last submission.
         for gap in await reporting_gaps.load_for_dispenser(context.tx, key):
             due_on = compute_next_deadline(dispenser.kind, gap.missing_from - timedelta(days=1), context.policy)
             items.append(
@@ -142,26 +168,33 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
 async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharmacy]:
     """One's own pharmacies, their next deadline, and whether the sender may report for them."""
     (address,) = await owners.contact(context)
-    own, policy = await dispensers.of_contact(context.tx, address), context.policy
-    rows = [row for known in own for row in await context.tx.rows("lists_dispensers.one", number=known.numbers[0])]
-    listed = []
-    for known, row, duty in zip(own, rows, await dispensers.with_periods(context.tx, rows), strict=True):
-        owed = next_report(duty, context.today, policy)
-        listed.append(
+    policy = context.policy
+    own_pharmacies = await dispensers.of_contact(context.tx, address)
+    rows: list[Row] = []
+    for pharmacy in own_pharmacies:
+        rows += await context.tx.rows("lists_dispensers.one", number=pharmacy.numbers[0])
+    reporting_statuses = await dispensers.with_periods(context.tx, rows)
+
+    items = []
+    for pharmacy, row, reporting_status in zip(own_pharmacies, rows, reporting_statuses, strict=True):
+        due_on = None
+        if next_submission := next_report(reporting_status, context.today, policy):
+            _first_unreported_day, due_on = next_submission
+        items.append(
             OwnPharmacy(
-                dispenser=known.dispenser,
-                name=known.name,
-                allows_sender=context.envelope.sender in known.submitters,
-                report_days=policy.veterinarian_report_days if known.kind == "veterinarian" else None,
-                reported_to=duty.covered_to if row["last_report_on"] else None,
-                due_on=owed[1] if owed else None,
+                dispenser=pharmacy.dispenser,
+                name=pharmacy.name,
+                allows_sender=context.envelope.sender in pharmacy.submitters,
+                report_days=policy.veterinarian_report_days if pharmacy.kind == "veterinarian" else None,
+                reported_to=reporting_status.covered_to if row["last_report_on"] else None,
+                due_on=due_on,
             )
         )
-    return listed
+    return items
 
 
 @computed(owners.contact)
 async def drugs(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedDrug]:
     """One monitored drug; `only` takes its NDC, without hyphens."""
-    found = await by_ndc(context.tx, [context.message.only or ""]) or {}
-    return [ListedDrug(ndc=ndc, name=drug.name) for ndc, drug in found.items()]
+    drugs_by_ndc = await by_ndc(context.tx, [context.message.only or ""]) or {}
+    return [ListedDrug(ndc=ndc, name=drug.name) for ndc, drug in drugs_by_ndc.items()]

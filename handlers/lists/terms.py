@@ -17,9 +17,12 @@ from store.contract import Row
     page=5,
     by_day=True,
     states=("in_force",),
-    query=lambda asked: "lists_terms.in_force" if asked.state else "lists_terms.every",
+    query=lambda request: "lists_terms.in_force" if request.state else "lists_terms.every",
 )
 async def terms(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTerms]:
     """All versions of the terms of use, with their texts."""
-    current = await stored.in_force(context.tx, context.today)
-    return [shown(ListedTerms, row, in_force=current is not None and current.version == row["version"]) for row in rows]
+    current_terms = await stored.in_force(context.tx, context.today)
+    return [
+        shown(ListedTerms, row, in_force=current_terms is not None and current_terms.version == row["version"])
+        for row in rows
+    ]

@@ -1,4 +1,10 @@
-"""What waits for the administrators now: the sections of their daily e-mail, which is not sent or changed by it (rule 11)."""
+"""Define the administrators' task list, which shows the current state of their daily digest email (rule 11).
+
+Reading the list neither sends nor changes the email. The digest consists of sections, and each section has entries. An
+entry's ``reference`` is the ID that it is about, and its ``by`` is the ID of a user who is mentioned in its text. A
+section with a ``follow_up`` name has entries that are tasks, which an administrator can mark as done. A slow section is
+computed only once a day, for the email, so this list shows its stored rows.
+"""
 
 from __future__ import annotations
 
@@ -19,79 +25,101 @@ from store.help_desk import tickets
 from store.operations import sweep_runs
 from store.registration import registrations
 
-_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_registration"})
+_PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_registration"})
 
 
 @computed(owners.administrator, is_slow=True)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     """Sections of the daily e-mail, urgent first; `only` takes a `follow_up`."""
     tx = context.tx
-    last_on = await sweep_runs.last_before(tx, "administrators_digest", context.today)
+    last_digest_on = await sweep_runs.last_before(tx, "administrators_digest", context.today)
     reader = only = None
     if isinstance(context, HandlerContext):
-        reader, only = context.message.administrator, context.message.only
+        reader = context.message.administrator
+        only = context.message.only
     digest = DigestContext(
-        tx=tx, programme=context.programme, now=context.now, last_on=last_on, includes_today=True, reader=reader
+        tx=tx, programme=context.programme, now=context.now, last_on=last_digest_on, includes_today=True, reader=reader
     )
-    listed = []
-    for section in (one for one in sections() if one.is_listed and only in (None, one.follow_up)):
-        found, to_do = await _found(digest, section)
-        if found.rows:
-            listed.append(
-                TodaySection(
-                    title=section.title,
-                    to_do=to_do,
-                    needs_you=section.needs_you and found.number > 0,
-                    number=found.number,
-                    page=section.page or None,
-                    rows=tuple([await _row(tx, entry, section) for entry in found.entries]),
-                    left_out=found.left_out,
-                    follow_up=section.follow_up or None,
-                )
+    items = []
+    for section in sections():
+        if not section.is_listed or only not in (None, section.follow_up):
+            continue
+        content, instructions = await _load_section(digest, section)
+        if not content.rows:
+            continue
+        rows = [await _describe_entry(tx, entry, section) for entry in content.entries]
+        items.append(
+            TodaySection(
+                title=section.title,
+                to_do=instructions,
+                needs_you=section.needs_you and content.number > 0,
+                number=content.number,
+                page=section.page or None,
+                rows=tuple(rows),
+                left_out=content.left_out,
+                follow_up=section.follow_up or None,
             )
-    return listed
+        )
+    return items
 
 
-async def _found(digest: DigestContext, section: Section) -> tuple[Rows, str]:
-    """Return the rows of a section and what to do. A slow section says when it was checked, also if nothing was found."""
+async def _load_section(digest: DigestContext, section: Section) -> tuple[Rows, str]:
+    """Return a section's rows and its instructions. A slow section says when it was checked, even if nothing was found."""
     if section.is_slow is None or not await section.is_slow(digest):
         return await section.find(digest), section.to_do
-    kept = await kept_rows(digest, section)
-    if kept is None:
-        return first_rows([Entry("Not checked yet.")], 0), "This is checked once a day, for the daily e-mail."
-    checked_on, found = kept
+    snapshot = await kept_rows(digest, section)
+    if snapshot is None:
+        return _placeholder("Not checked yet."), "This is checked once a day, for the daily e-mail."
+
+    checked_on, stored = snapshot
+    current = stored
     if section.follow_up:
-        waiting = await open_tasks(digest, section.follow_up, found.entries)
-        found = replace(waiting, number=waiting.number + found.left_out, left_out=found.left_out)
-    checked = f"This is checked once a day, last on {day_text(checked_on)}."
-    nothing = first_rows([Entry("All that was found then is done." if kept[1].rows else "Nothing was found then.")], 0)
-    return (found, f"{section.to_do} {checked}") if found.rows else (nothing, checked)
+        # Drop the tasks that were done since then. Rows that did not fit into the email are assumed to be still open.
+        still_open = await open_tasks(digest, section.follow_up, stored.entries)
+        current = replace(still_open, number=still_open.number + stored.left_out, left_out=stored.left_out)
+    checked_text = f"This is checked once a day, last on {day_text(checked_on)}."
+    if current.rows:
+        return current, f"{section.to_do} {checked_text}"
+    if stored.rows:
+        return _placeholder("All that was found then is done."), checked_text
+    return _placeholder("Nothing was found then."), checked_text
 
 
-async def _row(tx: Transaction, entry: Entry, section: Section) -> TodayRow:
-    """Return a row with names in place of ids. The e-mail has only the ids (rule 27)."""
-    row = partial(TodayRow, task=TodayTask(key=entry.task, newest=entry.newest) if entry.task else None)
-    user = (entry.by and await _name(tx, entry.by)) or entry.by
-    reference, text, sentence = entry.reference, entry.text_with(user), entry.sentence(user)
+def _placeholder(text: str) -> Rows:
+    """Return a single row of text that does not count as a task."""
+    return first_rows([Entry(text)], 0)
+
+
+async def _describe_entry(tx: Transaction, entry: Entry, section: Section) -> TodayRow:
+    """Return a row with names in place of IDs. The email has only the IDs (rule 27)."""
+    build_row = partial(TodayRow, task=TodayTask(key=entry.task, newest=entry.newest) if entry.task else None)
+    user_name = entry.by
+    if entry.by:
+        user_name = await _find_person_name(tx, entry.by) or entry.by
+    reference = entry.reference
+    text = entry.text_with(user_name)
+    sentence = entry.sentence(user_name)
     if reference and section.page:
-        return row(text=text, reference=reference, name=entry.name or await _called(tx, reference, section.page))
+        return build_row(
+            text=text, reference=reference, name=entry.name or await _find_display_name(tx, reference, section.page)
+        )
     if reference and section.about == "Alert":
-        return row(text=text, reference=reference, name="Alert", about="alert")
+        return build_row(text=text, reference=reference, name="Alert", about="alert")
     if reference and section.about == "Prescriber":
-        holders = [one for one in await numbers.holders(tx, reference) if one.is_open]
+        holders = [holder for holder in await numbers.holders(tx, reference) if holder.is_open]
         if len(holders) == 1:
-            name = await _name(tx, holders[0].registration_id)
-            return row(text=text, reference=holders[0].registration_id, name=name, about="account")
+            name = await _find_person_name(tx, holders[0].registration_id)
+            return build_row(text=text, reference=holders[0].registration_id, name=name, about="account")
         sentence += "; no single account has this number"
-    return row(text=f"{section.about} {sentence}".lstrip())
+    return build_row(text=f"{section.about} {sentence}".lstrip())
 
 
-async def _called(tx: Transaction, reference: str, page: str) -> str | None:
+async def _find_display_name(tx: Transaction, reference: str, page: str) -> str | None:
     if page == "admin_ticket":
         return f"{await tickets.subject_of(tx, reference)} ({reference})"
-    return await _name(tx, reference) if page in _ABOUT_PEOPLE else None
+    return await _find_person_name(tx, reference) if page in _PAGES_ABOUT_PEOPLE else None
 
 
-async def _name(tx: Transaction, person_id: str) -> str | None:
+async def _find_person_name(tx: Transaction, person_id: str) -> str | None:
     person = await accounts.get(tx, person_id) or await registrations.get(tx, person_id)
     return person.name if person else None

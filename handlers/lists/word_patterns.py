@@ -1,4 +1,7 @@
-"""Turn typed words into patterns that ignore case and accents, because SQLite's ``lower`` knows only ASCII."""
+"""Turn search words into patterns that ignore case and accents, because SQLite's ``lower`` handles only ASCII.
+
+Each letter becomes a bracket expression with all of its variants. For example, ``Jo`` becomes ``[JjĴĵ…][OoÒÓ…]``.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +16,13 @@ from handlers.outcomes import Refuse
 
 _WORDS_MAX: Final = 4
 _WORD: Final = re.compile(r"[^\s,^\]\\]+")  # the last three would mean something inside brackets
-_LATIN: Final = (*range(0x41, 0x250), *range(0x1E00, 0x1F00))
+_LATIN_CODE_POINTS: Final = (*range(0x41, 0x250), *range(0x1E00, 0x1F00))
 
 
 def word_patterns(text: str) -> list[str]:
     """Return a pattern for each word. It has only brackets, which SQLite's GLOB and PostgreSQL's ``~`` read alike."""
     words = _WORD.findall(unicodedata.normalize("NFC", text))
-    return ["".join(f"[{_alike(letter)}]" for letter in word) for word in words]
+    return ["".join(f"[{_list_letter_variants(letter)}]" for letter in word) for word in words]
 
 
 def search_words(search: str) -> dict[str, str]:
@@ -28,20 +31,23 @@ def search_words(search: str) -> dict[str, str]:
     if len(patterns) > _WORDS_MAX or (search and not patterns):
         raise Refuse("not_valid", f"Search for one to {_WORDS_MAX} words.", field="search")
     patterns += [""] * (_WORDS_MAX - len(patterns))
-    return {f"word_{place}": pattern for place, pattern in enumerate(patterns, 1)}
+    return {f"word_{position}": pattern for position, pattern in enumerate(patterns, 1)}
 
 
-def _alike(letter: str) -> str:
-    return _variants().get(_plain(letter)) or "".join(dict.fromkeys(letter + letter.lower() + letter.upper()))
+def _list_letter_variants(letter: str) -> str:
+    """Return all spellings of a letter. Outside the Latin alphabet, these are only its upper and lower case."""
+    return _variants_by_base_letter().get(_base_letter(letter)) or "".join(
+        dict.fromkeys(letter + letter.lower() + letter.upper())
+    )
 
 
-def _plain(letter: str) -> str:
+def _base_letter(letter: str) -> str:
     return unicodedata.normalize("NFD", letter)[0].lower()
 
 
 @cache
-def _variants() -> Mapping[str, str]:
-    found = defaultdict(str, {"'": "'’", "’": "'’"})
-    for letter in filter(str.isalpha, map(chr, _LATIN)):
-        found[_plain(letter)] += letter
-    return found
+def _variants_by_base_letter() -> Mapping[str, str]:
+    variants = defaultdict(str, {"'": "'’", "’": "'’"})
+    for letter in filter(str.isalpha, map(chr, _LATIN_CODE_POINTS)):
+        variants[_base_letter(letter)] += letter
+    return variants
