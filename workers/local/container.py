@@ -1,7 +1,8 @@
 """Run a server in Docker with testcontainers.
 
-The reaper of testcontainers (Ryuk) stays off: it opens a port on all addresses, and whoever reaches that port can have containers
-removed. ``container_guard`` removes the container instead, even if this process is killed.
+The testcontainers reaper (Ryuk) is disabled, because it opens a port on all addresses, and anyone who reaches that port
+can have containers removed. A separate guard process removes the container instead, even if this process is killed.
+``say`` is a callback that prints a line for the user.
 """
 
 from __future__ import annotations
@@ -26,10 +27,11 @@ from workers.local.private import Say
 
 ENGINE = "unix:///var/run/docker.sock"
 HOST = "127.0.0.1"
-ENGINE_SECONDS = 2  # after this time there is no engine
+ENGINE_SECONDS = 2  # if Docker does not respond within this time, it counts as absent
 READY_SECONDS = 90
 
 Answers = Callable[[str, int], bool]
+"""A readiness probe: takes a host and a port, and returns whether the server responds."""
 
 
 @dataclass(frozen=True)
@@ -41,7 +43,7 @@ class Volume:
     """Where the server has its data in the container."""
     is_new: bool
     lock: int
-    """An open file with a lock that says that nobody else uses the volume. It stays open until the container is gone."""
+    """The descriptor of a locked file, which keeps others from using the volume. It stays open until the container is gone."""
 
 
 class Container(Protocol):
@@ -71,10 +73,10 @@ class ContainerNode:
 
     def __init__(self, container: Container, ports: Mapping[int, int], answers: Answers) -> None:
         self._container = container
-        self._answers = answers
+        self._is_ready = answers
         self.host = HOST
         self.ports = ports
-        self._wait_until_it_answers()
+        self._wait_until_ready()
 
     @property
     def pid(self) -> int | None:
@@ -84,7 +86,7 @@ class ContainerNode:
     def start(self) -> None:
         """Start the server on the same ports with the same data. Return when it answers."""
         self._container.start()
-        self._wait_until_it_answers()
+        self._wait_until_ready()
 
     def stop(self) -> None:
         """Stop the server in an orderly way."""
@@ -95,10 +97,10 @@ class ContainerNode:
         self._container.kill()
         self._container.wait()
 
-    def _wait_until_it_answers(self) -> None:
+    def _wait_until_ready(self) -> None:
         deadline = time.monotonic() + READY_SECONDS
         port = next(iter(self.ports.values()))
-        while not self._answers(self.host, port):
+        while not self._is_ready(self.host, port):
             self._container.reload()
             if self._container.status in {"exited", "dead"}:
                 raise Misconfigured(f"The container {self._container.name} ended before it answered.")
@@ -118,68 +120,72 @@ def container(
     *,
     volume: Volume | None = None,
 ) -> Iterator[ContainerNode | None]:
-    """Run a container while the block runs. Yield None if there is no Docker, or if it fails. Then nothing is left behind.
+    """Run a container while the block runs. Yield None, and leave nothing behind, if Docker is absent or fails.
 
-    The first of the ``ports`` in the container shows when the server answers. ``wanted`` has their numbers on this machine, if
-    these are free. Without a ``volume`` the data end with the container.
+    ``ports`` are the ports inside the container, and the first one is probed for readiness. The preferred host ports
+    are used if they are free. Without a ``volume``, the data is lost when the container ends.
     """
     if not engine_answers():
         yield None
         return
     name = volume.name if volume else f"pmp-{secrets.token_hex(6)}"
-    published = {port: _free_port(number) for port, number in zip_longest(ports, wanted[: len(ports)], fillvalue=0)}
+    port_pairs = zip_longest(ports, wanted[: len(ports)], fillvalue=0)  # 0 asks for any free port
+    port_mapping = {port: _choose_port(preferred) for port, preferred in port_pairs}
     with ExitStack() as stack:
         try:
-            box = _described(stack, image, name, published, environment)
-            guard = stack.enter_context(_guarded(name, volume, say))
+            test_container = _configure_container(stack, image, name, port_mapping, environment)
+            guard = stack.enter_context(_run_cleanup_guard(name, volume, say))
             if volume is not None:
-                _attach(box, volume, say)
+                _attach_volume(test_container, volume, say)
             say(f"Docker: starting {image}. The first start downloads it.")
-            node = ContainerNode(_started(box), published, answers)
-            guard.write(b"keep")
+            node = ContainerNode(_start_without_reaper(test_container), port_mapping, answers)
+            guard.write(b"keep")  # the server started, so the guard must not delete a new volume
         except Exception as error:  # noqa: BLE001 - whatever fails here, a private server may still run
-            say(f"Docker could not run {image} ({_reason(error)}). Trying a private server.")
+            say(f"Docker could not run {image} ({_summarize_error(error)}). Trying a private server.")
         else:
             yield node
             return
     yield None
 
 
-def _described(
-    stack: ExitStack, image: str, name: str, published: Mapping[int, int], environment: dict[str, str]
+def _configure_container(
+    stack: ExitStack, image: str, name: str, port_mapping: Mapping[int, int], environment: dict[str, str]
 ) -> Any:
     """Return the container of testcontainers, not yet created."""
     from testcontainers.core.container import DockerContainer  # noqa: PLC0415 - slow
 
     # RabbitMQ finds its data by the host name.
-    box: Any = DockerContainer(image, name=name, env=dict(environment), hostname="pmp")
-    stack.callback(box.get_docker_client().client.close)
+    test_container: Any = DockerContainer(image, name=name, env=dict(environment), hostname="pmp")
+    stack.callback(test_container.get_docker_client().client.close)
     # `with_bind_ports` accepts no address, but the ports must be open on this machine only.
-    box.ports = {f"{inside}/tcp": (HOST, outside) for inside, outside in published.items()}
-    return box
+    test_container.ports = {
+        f"{container_port}/tcp": (HOST, host_port) for container_port, host_port in port_mapping.items()
+    }
+    return test_container
 
 
-def _attach(box: Any, volume: Volume, say: Say) -> None:
+def _attach_volume(test_container: Any, volume: Volume, say: Say) -> None:
     """Give the container its volume. Docker creates one that is missing."""
     if not volume.is_new:
         container_guard.remove(volume.name)  # a power failure leaves the last container behind
-        if volume.name not in {one.name for one in box.get_docker_client().client.volumes.list()}:
+        if volume.name not in {existing.name for existing in test_container.get_docker_client().client.volumes.list()}:
             say(f"warning: This Docker has no volume {volume.name}. Messages that waited in it are not here.")
-    box.with_volume_mapping(volume.name, volume.path, "rw")
+    test_container.with_volume_mapping(volume.name, volume.path, "rw")
 
 
-def _started(box: Any) -> Container:
+def _start_without_reaper(test_container: Any) -> Container:
     from testcontainers.core.config import testcontainers_config as config  # noqa: PLC0415 - slow
 
-    before, config.ryuk_disabled = config.ryuk_disabled, True
+    was_disabled = config.ryuk_disabled
+    config.ryuk_disabled = True
     try:
-        return cast(Container, box.start().get_wrapped_container())
+        return cast(Container, test_container.start().get_wrapped_container())
     finally:
-        config.ryuk_disabled = before
+        config.ryuk_disabled = was_disabled
 
 
 @contextmanager
-def _guarded(name: str, volume: Volume | None, say: Say) -> Iterator[IO[bytes]]:
+def _run_cleanup_guard(name: str, volume: Volume | None, say: Say) -> Iterator[IO[bytes]]:
     """Have the container removed when the block or this process ends. Yield the pipe to ``container_guard``."""
     with_volume = ["--with-volume"] if volume and volume.is_new else []
     guard = subprocess.Popen(  # noqa: S603 - a file of this package
@@ -200,8 +206,8 @@ def _guarded(name: str, volume: Volume | None, say: Say) -> Iterator[IO[bytes]]:
             say(f"Docker did not remove the container. Run `docker rm --force {name}`.")
 
 
-def _reason(error: Exception) -> str:
-    """Return the cause of a failure in one short line. Errors of Docker's library have the words of the engine."""
+def _summarize_error(error: Exception) -> str:
+    """Return the cause of a failure in one short line. The Docker library puts the engine's own message in ``explanation``."""
     text = str(getattr(error, "explanation", None) or error)
     return textwrap.shorten(text, 200, placeholder=" …").rstrip(".") or type(error).__name__
 
@@ -216,37 +222,38 @@ def _engine_address() -> str:
 
 
 def is_on_this_machine(address: str) -> bool:
-    """Tell whether an engine runs here. The ports of another machine's containers would be open only there."""
+    """Return whether an engine runs here. The ports of another machine's containers would be open only there."""
     engine = urlsplit(address)
     return engine.scheme == "unix" or (engine.scheme in {"tcp", "http"} and engine.hostname in {"localhost", HOST})
 
 
 def engine_answers() -> bool:
-    """Tell whether Docker answers on this machine."""
+    """Return whether Docker answers on this machine."""
     with suppress(ValueError):  # not an address
-        return is_on_this_machine(address := _engine_address()) and _answers_ping(address)
+        address = _engine_address()
+        return is_on_this_machine(address) and _answers_ping(address)
     return False
 
 
 def _answers_ping(address: str) -> bool:
     engine = urlsplit(address)
-    unix = engine.scheme == "unix"
-    with socket.socket(socket.AF_UNIX if unix else socket.AF_INET) as wire:
-        wire.settimeout(ENGINE_SECONDS)
+    is_unix_socket = engine.scheme == "unix"
+    with socket.socket(socket.AF_UNIX if is_unix_socket else socket.AF_INET) as connection:
+        connection.settimeout(ENGINE_SECONDS)
         try:
-            wire.connect(engine.path if unix else (engine.hostname or "localhost", engine.port or 2375))
-            wire.sendall(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")
-            return b" 200 " in wire.recv(64)
+            connection.connect(engine.path if is_unix_socket else (engine.hostname or "localhost", engine.port or 2375))
+            connection.sendall(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")
+            return b" 200 " in connection.recv(64)
         except OSError:
             return False
 
 
-def _free_port(wanted: int) -> int:
+def _choose_port(preferred: int) -> int:
     """Return the wanted port if it is free, or else any free port."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            probe.bind((HOST, wanted))
+            probe.bind((HOST, preferred))
         except OSError:
-            return _free_port(0)
+            return _choose_port(0)
         return int(probe.getsockname()[1])

@@ -1,4 +1,4 @@
-"""Give a new private site made-up drugs, so that its first history shows something."""
+"""Load made-up drugs into a new local development site, so that its first patient report shows something."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ def add_examples(files: DrugFiles) -> None:
 
 
 async def start_with_examples(store: Store, ndc_digits: int, now: datetime) -> None:
-    """Load the examples if the store is new. Some have real NDCs, so they must not describe records that are there."""
-    if not await store.read(drugs.last_loads) and (await store.read(projection_progress.horizon)).seq == 0:
+    """Load the examples if the store is new. Some have real drug codes (NDCs), so they must not describe existing records."""
+    if await store.read(drugs.last_loads):
+        return
+    newest_message = await store.read(projection_progress.horizon)
+    if newest_message.seq == 0:  # no message has ever been received
         files = DrugFiles(ndc_digits)
         add_examples(files)
         await drug_changes.load(store, files, now=now)

@@ -1,4 +1,9 @@
-"""Make and read the keys that ``pmp up`` keeps in its folder: for sealed passwords, the audit trail and stored reports."""
+"""Create and read the keys that ``pmp up`` keeps in its folder, ``local``.
+
+The sealing key decrypts the passwords in messages, the audit key authenticates the audit trail, and the report key
+encrypts stored patient reports. The settings hold each type as a mapping from key ID to key. The audit and report keys
+are the "store keys", because stored data depends on them.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +19,11 @@ from workers.local.private import write_private
 from workers.settings import Settings
 from workers.settings.warnings import IF_KEY_LOST
 
+_KEY_BYTES = 32
 KEY_ID = "local"
-SEALING_KEY, AUDIT_KEY, REPORT_KEY = "sealing-key", "audit-key", "report-key"
+SEALING_KEY = "sealing-key"
+AUDIT_KEY = "audit-key"
+REPORT_KEY = "report-key"
 
 
 def make_key(file: Path) -> None:
@@ -26,29 +34,29 @@ def make_key(file: Path) -> None:
 
 def make_keys_of_store(settings: Settings, local: Path) -> None:
     """Make the keys for audit trail and reports that the settings lack. Call it only for a store that has no trail yet."""
-    if not _is_site_of(settings, local):
+    if not _uses_local_keys(settings, local):
         return
-    if not settings.keys_of_audit().first:
+    if not settings.keys_of_audit().first:  # the settings have no audit key
         make_key(local / AUDIT_KEY)
     if not settings.report_keys:
         make_key(local / REPORT_KEY)
 
 
 def with_keys_of_store(settings: Settings, local: Path) -> Settings:
-    """Return the settings with the folder's keys for audit trail and reports. They come after other keys with an id.
+    """Return the settings with the folder's audit and report keys added after any keys that are already configured.
 
     Raises:
         Misconfigured: a file has no valid key.
     """
-    if not _is_site_of(settings, local):
+    if not _uses_local_keys(settings, local):
         return settings
-    found = {}
+    updates = {}
     for setting, file in (("audit_keys", local / AUDIT_KEY), ("report_keys", local / REPORT_KEY)):
         keys: dict[str, SecretStr] = getattr(settings, setting)
         if KEY_ID not in keys and file.is_file():
             key = _read_key(file)
-            found[setting] = keys | {KEY_ID: SecretStr(key)}
-    return settings.model_copy(update=found)
+            updates[setting] = keys | {KEY_ID: SecretStr(key)}
+    return settings.model_copy(update=updates)
 
 
 def read_sealing_key(file: Path) -> str:
@@ -60,8 +68,8 @@ def read_sealing_key(file: Path) -> str:
     return _read_key(file)
 
 
-def _is_site_of(settings: Settings, local: Path) -> bool:
-    """Tell whether the folder's keys are meant. A site with a store and keys of its own must never begin to use them."""
+def _uses_local_keys(settings: Settings, local: Path) -> bool:
+    """Return whether the folder's keys apply. A site with its own keys and a store elsewhere must never start using them."""
     has_keys = settings.sealing_keys or settings.report_keys or settings.keys_of_audit().first
     return not has_keys or Path(settings.store.get_secret_value()).resolve().parent == local.resolve()
 
@@ -69,7 +77,7 @@ def _is_site_of(settings: Settings, local: Path) -> bool:
 def _read_key(file: Path) -> str:
     with suppress(ValueError):
         key = file.read_text().strip()
-        if len(base64.b64decode(key, validate=True)) == 32:
+        if len(base64.b64decode(key, validate=True)) == _KEY_BYTES:
             return key
     raise Misconfigured(
         f"{file} has no valid key. Restore it from your copy: the database needs this key. {IF_KEY_LOST}"

@@ -1,4 +1,4 @@
-"""Keep ``pmp up`` from going on without a key file that its store needs."""
+"""Stop ``pmp up`` if a key file that its store needs is missing."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ async def refuse_lost_key_files(store: Store, settings: Settings, local: Path, s
     Raises:
         Misconfigured: the store needs the sealing key or the audit key of the folder, and the settings have no other one.
     """
-    lacking = {}
+    missing_files = {}
     if not settings.sealing_keys and not (local / SEALING_KEY).exists():
-        lacking[key_uses.SEALING] = local / SEALING_KEY
+        missing_files[key_uses.SEALING] = local / SEALING_KEY
     if not settings.audit_keys:
-        lacking[key_uses.AUDIT] = local / AUDIT_KEY
-    if not lacking:
+        missing_files[key_uses.AUDIT] = local / AUDIT_KEY
+    if not missing_files:
         return
     for use in await store.read(lambda tx: key_uses.uses(tx, settings)):
-        if use.key_id == KEY_ID and use.setting in lacking:
+        if use.key_id == KEY_ID and use.setting in missing_files:
             raise Misconfigured(
-                f"{lacking[use.setting]} is missing. It is needed by {use.needs}. Restore it from your copy. {IF_KEY_LOST}"
+                f"{missing_files[use.setting]} is missing. It is needed by {use.needs}. Restore it from your copy. {IF_KEY_LOST}"
             )
-    if key_uses.SEALING in lacking and not await is_new(store):
+    if key_uses.SEALING in missing_files and not await is_new(store):
         say(
             f"warning: {local / SEALING_KEY} is missing, so a new key is made. The database needs none, but passwords in "
             "queued messages and the journal's records may. Clients need the new public key."

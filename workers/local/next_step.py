@@ -10,8 +10,8 @@ from contextlib import suppress
 
 from handlers.program.publishers import all_rights
 
-_AGAIN = "Then repeat this command."
-_DOCKER = "Or start Docker, or set PMP_AMQP_URL and PMP_MANAGEMENT_URL to a RabbitMQ that you have."
+_RETRY_HINT = "Then repeat this command."
+_DOCKER_HINT = "Or start Docker, or set PMP_AMQP_URL and PMP_MANAGEMENT_URL to a RabbitMQ that you have."
 _INSTALL_BY_LINUX = {
     "debian": "Connect this machine to its package mirror, which needs no root. Without a network, ask its administrator to "
     "run `apt-get install rabbitmq-server` with a local copy of the packages.",
@@ -39,14 +39,16 @@ def next_step(names: list[str]) -> str:
             "Then install and start PMP Workers in that Debian."
         )
     if "darwin" in names:
-        return _with_own_broker("Start Docker Desktop. Or run `brew install rabbitmq && brew services start rabbitmq`.")
+        return _add_broker_settings(
+            "Start Docker Desktop. Or run `brew install rabbitmq && brew services start rabbitmq`."
+        )
     for name in names:
         if name in _INSTALL_BY_LINUX:
-            return f"{_INSTALL_BY_LINUX[name]} {_AGAIN} {_DOCKER}"
-    return _with_own_broker(f"Start Docker. Or: {_INSTALL_ELSEWHERE}")
+            return f"{_INSTALL_BY_LINUX[name]} {_RETRY_HINT} {_DOCKER_HINT}"
+    return _add_broker_settings(f"Start Docker. Or: {_INSTALL_ELSEWHERE}")
 
 
-def _with_own_broker(install: str) -> str:
+def _add_broker_settings(install: str) -> str:
     """Add the settings for a newly installed RabbitMQ, whose only user is guest."""
     variables = {
         "PMP_AMQP_URL": "amqp://guest:guest@127.0.0.1/",
@@ -54,4 +56,4 @@ def _with_own_broker(install: str) -> str:
     } | {f"PMP_{name.upper()}": json.dumps(table) for name, table in all_rights("guest").items()}
     commands = ["rabbitmq-plugins enable rabbitmq_management"]
     commands += [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
-    return "\n  ".join([f"{install} Without Docker, also run:", *commands]) + f"\n{_AGAIN}"
+    return "\n  ".join([f"{install} Without Docker, also run:", *commands]) + f"\n{_RETRY_HINT}"

@@ -1,4 +1,4 @@
-"""Give the portal of a private site its own broker user, which may send only what the pages send (rule 61)."""
+"""Give the portal of a local development site its own broker user, which may send only what the pages send (rule 61)."""
 
 from __future__ import annotations
 
@@ -27,11 +27,14 @@ def with_portal_user(settings: Settings, kinds: tuple[str, ...]) -> Settings:
 
 async def add_portal_user(settings: Settings) -> SecretStr:
     """Create the user in the private broker, or bring its permissions up to date. Return its address."""
-    url, management = settings.amqp_url.get_secret_value(), factory.management_of(settings)
+    url = settings.amqp_url.get_secret_value()
+    management = factory.management_of(settings)
     assert management is not None
     parts = urlsplit(url)
-    # It is the same in each run.
+    # The password is derived from the main user's, so that it is the same in every run.
     password = hmac.digest((parts.password or "").encode(), PORTAL_USER.encode(), "sha256").hex()[:32]
     await users.put_user(management, PORTAL_USER, password)
     await users.permit(management, PORTAL_USER, settings.publishers[PORTAL_USER])
-    return SecretStr(parts._replace(netloc=f"{PORTAL_USER}:{password}@{parts.netloc.rpartition('@')[2]}").geturl())
+    _login, _, host_and_port = parts.netloc.rpartition("@")
+    portal_url = parts._replace(netloc=f"{PORTAL_USER}:{password}@{host_and_port}")
+    return SecretStr(portal_url.geturl())

@@ -1,6 +1,8 @@
-"""Run a server that ends together with this process, with the scripts ``scripts/private-*``.
+"""Run a private RabbitMQ or PostgreSQL server that ends with this process, using the shell scripts ``scripts/private-*``.
 
-The script reads a pipe from this process. When this process ends for any reason, the pipe closes and the script stops the server.
+The script reads commands (``start``, ``stop``, ``kill``) from a pipe. It answers each with a status line, such as
+``ready pid=123 amqp=…``, and may print progress lines before that. When this process ends for any reason, the pipe
+closes and the script stops the server.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from messages.errors import Misconfigured
 from workers.local.next_step import names_of_system, next_step
 
 Say = Callable[[str], None]
+"""A callback that prints a line for the user."""
 
 SCRIPTS = Path(__file__).resolve().with_name("scripts")
 SHELL = Path("/bin/sh")
@@ -46,14 +49,18 @@ class Node(Protocol):
 
 
 class PrivateNode:
-    """A server that one of the scripts runs. ``facts`` has the values of its last ready line."""
+    """A server that one of the scripts runs.
+
+    ``facts`` holds the values of the last ``ready`` line. ``how`` is the last progress line, which says where the
+    server came from.
+    """
 
     def __init__(self, script: subprocess.Popen[str], say: Say) -> None:
         self._script = script
         self._say = say
         self.how = ""
         self.facts: Mapping[str, str] = {}
-        self._read_facts(self._answer())
+        self._parse_ready_line(self._read_status())
 
     @property
     def pid(self) -> int | None:
@@ -62,39 +69,39 @@ class PrivateNode:
 
     def start(self) -> None:
         """Start the server on the same ports with the same data. Return when it answers."""
-        self._read_facts(self._order("start"))
+        self._parse_ready_line(self._send_command("start"))
 
     def stop(self) -> None:
         """Stop the server in an orderly way."""
-        self._order("stop")
+        self._send_command("stop")
 
     def kill(self) -> None:
         """Kill the server (SIGKILL)."""
-        self._order("kill")
+        self._send_command("kill")
 
-    def _order(self, order: str) -> str:
+    def _send_command(self, command: str) -> str:
         assert self._script.stdin is not None
-        self._script.stdin.write(f"{order}\n")
+        self._script.stdin.write(f"{command}\n")
         self._script.stdin.flush()
-        return self._answer()
+        return self._read_status()
 
-    def _answer(self) -> str:
-        """Return the next answer of the script. Other lines are for people."""
+    def _read_status(self) -> str:
+        """Return the text after the script's next status word. Other lines are shown to the user."""
         assert self._script.stdout is not None
         for line in self._script.stdout:
-            word, _, rest = line.strip().partition(" ")
-            if word == "failed":
-                raise Misconfigured(rest)
-            if word in ANSWERS:
-                return rest
+            status, _, details = line.strip().partition(" ")
+            if status == "failed":
+                raise Misconfigured(details)
+            if status in ANSWERS:
+                return details
             self.how = line.strip()
             self._say(self.how)
         raise Misconfigured(
             f"The script of a private server ended with exit code {self._script.wait()} and gave no reason."
         )
 
-    def _read_facts(self, rest: str) -> None:
-        self.facts = dict(fact.split("=", 1) for fact in rest.split())
+    def _parse_ready_line(self, details: str) -> None:
+        self.facts = dict(pair.split("=", 1) for pair in details.split())
 
 
 def write_private(file: Path, content: str) -> None:
@@ -104,8 +111,8 @@ def write_private(file: Path, content: str) -> None:
         FileExistsError: the file exists. It does not change.
     """
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as made:
-        made.write(content)
+    with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as stream:
+        stream.write(content)
 
 
 @contextmanager
@@ -119,10 +126,10 @@ def private_node(script: str, say: Say, *, kept: Path | None = None) -> Iterator
     if not path.is_file():
         raise Misconfigured(f"{path} is missing. Run from a checkout, or install the package again.")
     if not SHELL.is_file():
-        raise _unavailable(script, f"A private server needs {SHELL}.")
-    within = [] if kept is None else ["--in", str(kept.resolve())]
+        raise _unavailable_error(script, f"A private server needs {SHELL}.")
+    folder_arguments = [] if kept is None else ["--in", str(kept.resolve())]
     with subprocess.Popen(  # noqa: S603 - a script of this package
-        [str(SHELL), str(path), *within],
+        [str(SHELL), str(path), *folder_arguments],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
@@ -132,20 +139,20 @@ def private_node(script: str, say: Say, *, kept: Path | None = None) -> Iterator
         try:
             yield PrivateNode(process, say)
         except Misconfigured as error:
-            _end(process)
+            _stop_script(process)
             if process.returncode == UNAVAILABLE:
-                raise _unavailable(script, str(error)) from None
+                raise _unavailable_error(script, str(error)) from None
             raise
         finally:
-            _end(process)
+            _stop_script(process)
 
 
-def _unavailable(script: str, cause: str) -> Misconfigured:
+def _unavailable_error(script: str, cause: str) -> Misconfigured:
     """Return the error for a server that cannot be had. For the broker, it has the next step on this system."""
     return Misconfigured(f"{cause} {next_step(names_of_system())}" if script == "private-rabbitmq" else cause)
 
 
-def _end(process: subprocess.Popen[str]) -> None:
+def _stop_script(process: subprocess.Popen[str]) -> None:
     """End the script and its server."""
     assert process.stdin is not None
     with suppress(BrokenPipeError):

@@ -1,4 +1,8 @@
-"""Find or start a RabbitMQ: the one of the settings, or one in Docker, or a private node."""
+"""Find or start a RabbitMQ broker: the one in the environment, one in Docker, or a private node run by a shell script.
+
+A site's broker folder keeps the password and ports between runs. It also holds either the private node's ``data`` or a
+file with the name of the Docker ``volume``. ``say`` is a callback that prints a line for the user.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,10 @@ from workers.local.private import Node, Say, private_node, write_private
 IMAGE = "rabbitmq:4.2-management"  # RabbitMQ opens the data of a kept volume only if no release series is skipped
 DATA_IN_IMAGE = "/var/lib/rabbitmq"
 LOCK_SECONDS = 15  # after a process was killed, its broker needs a moment to stop
-AMQP_PORT, MANAGEMENT_PORT = 5672, 15672
-PROTOCOL_HEADER, METHOD_FRAME = b"AMQP\x00\x00\x09\x01", b"\x01"  # AMQP 0-9-1, 4.2.2 and 4.2.3
+AMQP_PORT = 5672
+MANAGEMENT_PORT = 15672
+PROTOCOL_HEADER = b"AMQP\x00\x00\x09\x01"  # AMQP 0-9-1, 4.2.2 and 4.2.3
+METHOD_FRAME = b"\x01"  # AMQP 0-9-1, 4.2.2 and 4.2.3
 
 
 @dataclass(frozen=True)
@@ -33,7 +39,7 @@ class Broker:
     """A text that says where this broker comes from."""
     node: Node | None = field(default=None, repr=False)
     keeps: bool = True
-    """Whether the next broker has the same messages in its queues."""
+    """Whether queued messages survive until the next run."""
 
     @property
     def pid(self) -> int | None:
@@ -64,22 +70,23 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
 
     Args:
         say: receives a line about the broker.
-        kept: the folder with the data of a private node, or the name of Docker's volume. Without it nothing is kept.
-            A site stays with the way in which it began. If that way fails, ``say`` tells where its messages wait.
+        kept: the site's broker folder. Without it, nothing is kept for the next run. A site continues to use Docker or the
+            private node, whichever it started with. If that fails, the user is told where the queued messages are.
 
     Raises:
         Misconfigured: no broker can run here. The text says what to do.
     """
     if url := os.environ.get("PMP_AMQP_URL"):
-        how = "RabbitMQ: the one in PMP_AMQP_URL"
-        say(how)
-        yield Broker(url, os.environ.get("PMP_MANAGEMENT_URL"), how)
+        description = "RabbitMQ: the one in PMP_AMQP_URL"
+        say(description)
+        yield Broker(url, os.environ.get("PMP_MANAGEMENT_URL"), description)
         return
-    volume = _volume_name(kept)
+    volume = _read_volume_name(kept)
     has_node_data = kept is not None and (kept / "data").is_dir()
-    # The variable tells the script of the private node which way to use.
-    if "PMP_PRIVATE_RABBITMQ" not in os.environ and (volume or not has_node_data) and engine_answers():
-        with _in_docker(say, kept) as broker:
+    is_node_forced = "PMP_PRIVATE_RABBITMQ" in os.environ  # its value tells the script where to get RabbitMQ
+    prefers_docker = bool(volume) or not has_node_data
+    if not is_node_forced and prefers_docker and engine_answers():
+        with _run_in_docker(say, kept) as broker:
             if broker is not None:
                 if has_node_data:
                     say(
@@ -98,51 +105,60 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
 
 
 @contextmanager
-def _in_docker(say: Say, kept: Path | None) -> Iterator[Broker | None]:
+def _run_in_docker(say: Say, data_dir: Path | None) -> Iterator[Broker | None]:
     """Provide a broker in a container while the block runs, or None if Docker cannot run it."""
-    password, wanted = _same_as_before(kept)
+    password, preferred_ports = _load_password_and_ports(data_dir)
     login = {"RABBITMQ_DEFAULT_USER": "guest", "RABBITMQ_DEFAULT_PASS": password}
     ports = (AMQP_PORT, MANAGEMENT_PORT)
     with ExitStack() as stack:
-        volume = None if kept is None else stack.enter_context(_locked_volume(kept))
-        box = stack.enter_context(container(IMAGE, ports, login, answers_amqp, say, wanted, volume=volume))
-        if box is None:
+        volume = None if data_dir is None else stack.enter_context(_lock_volume(data_dir))
+        node = stack.enter_context(container(IMAGE, ports, login, answers_amqp, say, preferred_ports, volume=volume))
+        if node is None:
             yield None
             return
-        numbers = [box.ports[port] for port in ports]
-        if kept is not None:
-            (kept / "ports").write_text(" ".join(map(str, numbers)))
+        host_ports = [node.ports[port] for port in ports]
+        if data_dir is not None:
+            (data_dir / "ports").write_text(" ".join(map(str, host_ports)))
             if volume is not None and volume.is_new:
-                (kept / "volume").write_text(volume.name)
-        how = f"RabbitMQ: {IMAGE} in Docker" + (f", with its data in the volume {volume.name}" if volume else "")
-        say(how)
-        places = [f"guest:{password}@{box.host}:{number}" for number in numbers]
-        yield Broker(f"amqp://{places[0]}/", f"http://{places[1]}", how, keeps=volume is not None, node=box)
+                (data_dir / "volume").write_text(volume.name)
+        description = f"RabbitMQ: {IMAGE} in Docker"
+        if volume:
+            description += f", with its data in the volume {volume.name}"
+        say(description)
+        amqp_port, management_port = host_ports
+        yield Broker(
+            amqp_url=f"amqp://guest:{password}@{node.host}:{amqp_port}/",
+            management_url=f"http://guest:{password}@{node.host}:{management_port}",
+            how=description,
+            keeps=volume is not None,
+            node=node,
+        )
 
 
-def _volume_name(kept: Path | None) -> str:
+def _read_volume_name(data_dir: Path | None) -> str:
     """Return the name of the site's volume. It is empty if the site never ran in Docker."""
-    return (kept / "volume").read_text().strip() if kept is not None and (kept / "volume").is_file() else ""
+    return (data_dir / "volume").read_text().strip() if data_dir is not None and (data_dir / "volume").is_file() else ""
 
 
 @contextmanager
-def _locked_volume(kept: Path) -> Iterator[Volume]:
+def _lock_volume(data_dir: Path) -> Iterator[Volume]:
     """Provide the site's volume to this process alone. A private node takes the same lock.
 
     Raises:
         Misconfigured: another broker uses the folder.
     """
     deadline = time.monotonic() + LOCK_SECONDS
-    with (kept / "lock").open("a") as lock:
-        while not _takes(lock.fileno()):
+    with (data_dir / "lock").open("a") as lock:
+        while not _try_lock(lock.fileno()):
             if time.monotonic() > deadline:
-                raise Misconfigured(f"Another server uses {kept}. Stop it, or set PMP_AMQP_URL to its address.")
+                raise Misconfigured(f"Another server uses {data_dir}. Stop it, or set PMP_AMQP_URL to its address.")
             time.sleep(0.1)
-        known = _volume_name(kept)
-        yield Volume(known or f"pmp-rabbitmq-{secrets.token_hex(6)}", DATA_IN_IMAGE, not known, lock.fileno())
+        existing_name = _read_volume_name(data_dir)
+        name = existing_name or f"pmp-rabbitmq-{secrets.token_hex(6)}"
+        yield Volume(name=name, path=DATA_IN_IMAGE, is_new=not existing_name, lock=lock.fileno())
 
 
-def _takes(lock: int) -> bool:
+def _try_lock(lock: int) -> bool:
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -150,24 +166,24 @@ def _takes(lock: int) -> bool:
     return True
 
 
-def _same_as_before(kept: Path | None) -> tuple[str, list[int]]:
+def _load_password_and_ports(data_dir: Path | None) -> tuple[str, list[int]]:
     """Return the password and the ports of the last broker here. So clients can keep their settings.
 
     ``deploy/private-rabbitmq`` uses the same files.
     """
-    if kept is None:
+    if data_dir is None:
         return secrets.token_hex(16), []
     with suppress(FileExistsError):
-        write_private(kept / "password", secrets.token_hex(16))
-    ports = (kept / "ports").read_text() if (kept / "ports").is_file() else ""
-    return (kept / "password").read_text().strip(), [int(port) for port in ports.split()]
+        write_private(data_dir / "password", secrets.token_hex(16))
+    ports = (data_dir / "ports").read_text() if (data_dir / "ports").is_file() else ""
+    return (data_dir / "password").read_text().strip(), [int(port) for port in ports.split()]
 
 
 def answers_amqp(host: str, port: int) -> bool:
-    """Tell whether RabbitMQ is ready. It accepts connections last, and answers with a method frame."""
+    """Return whether RabbitMQ is ready. It accepts connections last, and answers with a method frame."""
     try:
-        with socket.create_connection((host, port), timeout=2) as wire:
-            wire.sendall(PROTOCOL_HEADER)
-            return wire.recv(1) == METHOD_FRAME
+        with socket.create_connection((host, port), timeout=2) as connection:
+            connection.sendall(PROTOCOL_HEADER)
+            return connection.recv(1) == METHOD_FRAME
     except OSError:
         return False

@@ -1,4 +1,4 @@
-"""Add a made-up prescriber to a private site. So developers of clients can ask for patients' histories at once."""
+"""Add a made-up prescriber to a local development site, so that client developers can request patient reports right away."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from store.registration import registrations
 from store.reviews import projection_progress
 
 TEST_ACCOUNT: Final = "TEST-PRESCRIBER"
+PLACEHOLDER_PASSWORD: Final = f"none.{'A' * 64}"
+"""A registration message needs a value that looks like an encrypted password. This one is never decrypted."""
 
 
 async def add_test_account(store: Store, now: datetime) -> None:
@@ -20,18 +22,26 @@ async def add_test_account(store: Store, now: datetime) -> None:
     A store that has received messages may have real patients, so it gets no such account.
     """
     message = RegistrationSubmitted(
-        registration_id=TEST_ACCOUNT, email="kim.birch@example.org", password=f"none.{'A' * 64}", role="Physician (MD/DO)",
+        registration_id=TEST_ACCOUNT,
+        email="kim.birch@example.org",
+        password=PLACEHOLDER_PASSWORD,
+        role="Physician (MD/DO)",
         applicant=Applicant(first_name="Kim", last_name="Birch", dea_number="AS1234563", npi="1234567893"),
         consent=Consent(terms_version="test", agreed_at=now),
-    )  # fmt: skip
+    )
 
-    async def unit(tx: Transaction) -> None:
-        if await accounts.get(tx, TEST_ACCOUNT) is not None or (await projection_progress.horizon(tx)).seq:
+    async def open_if_store_is_new(tx: Transaction) -> None:
+        if await accounts.get(tx, TEST_ACCOUNT) is not None:
+            return
+        newest_message = await projection_progress.horizon(tx)
+        if newest_message.seq:
             return
         expires_on = now.date() + timedelta(days=3650)
-        await open_approved(tx, message, "", by="pmp up", now=now, set_on=now.date(), expires_on=expires_on)
+        await open_approved(
+            tx, message, password_hash="", by="pmp up", now=now, set_on=now.date(), expires_on=expires_on
+        )
 
-    await store.write(unit)
+    await store.write(open_if_store_is_new)
 
 
 async def open_approved(
@@ -44,11 +54,18 @@ async def open_approved(
     set_on: date,
     expires_on: date,
 ) -> None:
-    """Store a registration as approved, and open its account. The two days are those of the password."""
+    """Store a registration as approved, and open its account. ``set_on`` and ``expires_on`` are the password's dates."""
     await registrations.insert(
-        tx, message, role=message.role, state="administrator", password_hash=password_hash, verification_hash="",
-        verification_ends_at=now, now=now, seq=0,
-    )  # fmt: skip
+        tx,
+        message,
+        role=message.role,
+        state="administrator",
+        password_hash=password_hash,
+        verification_hash="",
+        verification_ends_at=now,
+        now=now,
+        seq=0,
+    )
     registration = await registrations.get(tx, message.registration_id)
     assert registration is not None
     await registrations.decide(tx, registration, "approved", now=now, by=by, reason=None)

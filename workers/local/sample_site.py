@@ -1,4 +1,7 @@
-"""Fill a new private site with made-up users, terms, a pharmacy and recent fills, so that every page has something to show."""
+"""Fill a new local development site with made-up users, terms of use, a pharmacy and recent fills.
+
+This gives every portal page something to show. A fill is one dispensed prescription.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ from store.registration import agencies
 from store.reviews import projection_progress
 from workers.client import Publisher
 from workers.local.private import write_private
-from workers.local.sample_account import TEST_ACCOUNT, open_approved
+from workers.local.sample_account import PLACEHOLDER_PASSWORD, TEST_ACCOUNT, open_approved
 from workers.local.without_samples import is_without_samples
 
 LOGINS_FILE: Final = "sample-logins"
@@ -34,57 +37,78 @@ These are sample terms for a trial site. A real program publishes its own.
 1. Look up a patient only for the work that your role allows.
 2. Keep your password to yourself. Everything done with your account is recorded under your name.
 3. Tell the program when your name, workplace or license changes."""
-_BY: Final = "Sample data"
+_SAMPLE_ACTOR: Final = "Sample data"
+_OPIOID_NDC: Final = "00406051201"
+_BENZODIAZEPINE_NDC: Final = "00228207810"
 
 
 @dataclass(frozen=True, slots=True)
-class _User:
+class _SampleUser:
     role: str
     form: Applicant
 
 
 _USERS: Final = {
-    "prescriber": _User("Physician (MD/DO)", Applicant(
-        first_name="Dana", last_name="Maple", dea_number="BM5550125", npi="1555010010", employer_name="Example Clinic"
-    )),
-    "delegate": _User("Prescriber Delegate – Licensed", Applicant(
-        first_name="Jo", last_name="Hazel", employer_name="Example Clinic"
-    )),
-    "pharmacist": _User("Pharmacist", Applicant(first_name="Pat", last_name="Linden", employer_name="Main Street Pharmacy")),
-    "investigator": _User("State Police", Applicant(first_name="Lee", last_name="Rowan", agency_name="Example Troop")),
-    "registry": _User("Medical Marijuana Registry", Applicant(first_name="Chris", last_name="Aspen", agency_name="Registry")),
-    "admin": _User("Admin", Applicant(first_name="Alex", last_name="Willow", employer_name="Program office")),
-}  # fmt: skip
+    "prescriber": _SampleUser(
+        "Physician (MD/DO)",
+        Applicant(
+            first_name="Dana",
+            last_name="Maple",
+            dea_number="BM5550125",
+            npi="1555010010",
+            employer_name="Example Clinic",
+        ),
+    ),
+    "delegate": _SampleUser(
+        "Prescriber Delegate – Licensed", Applicant(first_name="Jo", last_name="Hazel", employer_name="Example Clinic")
+    ),
+    "pharmacist": _SampleUser(
+        "Pharmacist", Applicant(first_name="Pat", last_name="Linden", employer_name="Main Street Pharmacy")
+    ),
+    "investigator": _SampleUser(
+        "State Police", Applicant(first_name="Lee", last_name="Rowan", agency_name="Example Troop")
+    ),
+    "registry": _SampleUser(
+        "Medical Marijuana Registry", Applicant(first_name="Chris", last_name="Aspen", agency_name="Registry")
+    ),
+    "admin": _SampleUser("Admin", Applicant(first_name="Alex", last_name="Willow", employer_name="Program office")),
+}
 _PHARMACY: Final = Dispenser(
-    dea="FM5550137", name="Main Street Pharmacy",
+    dea="FM5550137",
+    name="Main Street Pharmacy",
     details=DispenserDetails(address="1 Main Street", city="Hartford", state="CT", zip="06103", phone="8605550137"),
-)  # fmt: skip
+)
 _PATIENT: Final = Patient(
-    last_name="Juniper", first_name="Casey", date_of_birth=date(1975, 4, 28), gender="F", address="12 Example Lane",
-    city="Hartford", state="CT", zip="06103",
-)  # fmt: skip
+    last_name="Juniper",
+    first_name="Casey",
+    date_of_birth=date(1975, 4, 28),
+    gender="F",
+    address="12 Example Lane",
+    city="Hartford",
+    state="CT",
+    zip="06103",
+)
 _FILLS: Final = (
-    *((ago, "00406051201", 90) for ago in range(155, 0, -30)),
-    (40, "00228207810", 30),
-    (10, "00228207810", 30),
+    *((days_ago, _OPIOID_NDC, 90) for days_ago in range(155, 0, -30)),
+    (40, _BENZODIAZEPINE_NDC, 30),
+    (10, _BENZODIAZEPINE_NDC, 30),
 )
 """Days ago, product and tablets for 30 days: half a year of an opioid, and lately a benzodiazepine with it."""
 SAMPLE_PATIENT: Final = f"{_PATIENT.first_name} {_PATIENT.last_name}, born {_PATIENT.date_of_birth:%B %d, %Y}"
 
 
 def address_of(name: str) -> str:
-    """Return the e-mail address of a sample user."""
+    """Return the email address of a sample user."""
     return f"{name}@example.org"
 
 
 async def is_new(store: Store) -> bool:
     """Return whether no site has ever run on this store. Any other may have real patients."""
-    has_account = await store.read(lambda tx: accounts.get(tx, TEST_ACCOUNT)) is not None
-    return (
-        not has_account
-        and not await is_without_samples(store)
-        and not (await store.read(projection_progress.horizon)).seq
-    )
+    has_test_account = await store.read(lambda tx: accounts.get(tx, TEST_ACCOUNT)) is not None
+    if has_test_account or await is_without_samples(store):
+        return False
+    newest_message = await store.read(projection_progress.horizon)
+    return not newest_message.seq
 
 
 async def add_sample_users(store: Store, programme: Programme, now: datetime, file: Path) -> None:
@@ -94,31 +118,31 @@ async def add_sample_users(store: Store, programme: Programme, now: datetime, fi
     today = programme.policy.local_date(now)
     expires_on = today + timedelta(days=programme.policy.password_days)
 
-    async def unit(tx: Transaction) -> None:
-        await terms.publish(tx, TERMS_VERSION, today, by=_BY, now=now, text=_TERMS)
+    async def store_samples(tx: Transaction) -> None:
+        await terms.publish(tx, TERMS_VERSION, today, by=_SAMPLE_ACTOR, now=now, text=_TERMS)
         await terms.accept(tx, TEST_ACCOUNT, TERMS_VERSION, accepted_at=now, now=now)
         for name, user in _USERS.items():
             await _open_account(tx, name, user, hashes[name], now, today, expires_on)
-        await agencies.train(tx, _id("investigator"), trained_on=today, by=_BY, now=now)
-        await delegates.ask(tx, _id("delegate"), _id("prescriber"), now=now)
-        await delegates.decide(tx, _id("delegate"), _id("prescriber"), "approved", now=now)
+        await agencies.train(tx, _account_id("investigator"), trained_on=today, by=_SAMPLE_ACTOR, now=now)
+        await delegates.ask(tx, _account_id("delegate"), _account_id("prescriber"), now=now)
+        await delegates.decide(tx, _account_id("delegate"), _account_id("prescriber"), "approved", now=now)
 
     _write_logins(file, passwords)
-    await store.write(unit)
+    await store.write(store_samples)
 
 
 async def sample_logins(store: Store, file: Path) -> Mapping[str, str]:
     """Return the first password of each sample user by name, if this store has them."""
-    return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _id("admin"))) else {}
+    return _read_logins(file) if await store.read(lambda tx: accounts.get(tx, _account_id("admin"))) else {}
 
 
 def open_to_any_pharmacy(policy: Policy) -> Policy:
     """Return the policy that accepts unregistered pharmacies, as an empty register does, unless the site decides otherwise."""
     if policy.unknown_dispenser_holds or "R21" in policy.check_severities:
         return policy
-    return policy.model_copy(
-        update={"check_severities": {"R21": "off", "R21.numbers": "warning"} | policy.check_severities}
-    )
+    # R21 is the validation check that a record's dispenser is registered.
+    severities = {"R21": "off", "R21.numbers": "warning"} | policy.check_severities
+    return policy.model_copy(update={"check_severities": severities})
 
 
 async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], today: date) -> None:
@@ -131,32 +155,49 @@ async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], t
     prescriber = Prescriber(
         dea=doctor.dea_number, npi=doctor.npi, last_name=doctor.last_name, first_name=doctor.first_name
     )
-    records = tuple(
-        Record.model_validate({
-            "dispenser": _PHARMACY, "patient": _PATIENT, "prescriber": prescriber, "prescription_number": f"7000{number}",
-            "written_on": today - timedelta(days=ago + 1), "filled_on": today - timedelta(days=ago), "refills_authorized": 0,
-            "fill_number": 0, "product_id": product, "quantity": Decimal(tablets), "days_supply": 30, "payment_type": "04",
-            "dosage_units": "01",
-        })
-        for number, (ago, product, tablets) in enumerate(_FILLS)
-    )  # fmt: skip
+    records = []
+    for number, (days_ago, product, tablets) in enumerate(_FILLS):
+        values = {
+            "dispenser": _PHARMACY,
+            "patient": _PATIENT,
+            "prescriber": prescriber,
+            "prescription_number": f"7000{number}",
+            "written_on": today - timedelta(days=days_ago + 1),
+            "filled_on": today - timedelta(days=days_ago),
+            "refills_authorized": 0,
+            "fill_number": 0,
+            "product_id": product,
+            "quantity": Decimal(tablets),
+            "days_supply": 30,
+            "payment_type": "04",  # the ASAP code for commercial insurance
+            "dosage_units": "01",  # the ASAP code for "each"
+        }
+        records.append(Record.model_validate(values))
     pharmacy = DispenserRegistered(
-        dea=_PHARMACY.dea, name="Main Street Pharmacy", dispenser_kind="pharmacy", submitters=submitters,
+        dea=_PHARMACY.dea,
+        name="Main Street Pharmacy",
+        dispenser_kind="pharmacy",
+        submitters=submitters,
         contact_email=address_of("pharmacist"),
-    )  # fmt: skip
-    for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=records)):
-        if (answer := await publisher.ask(message)).status != "accepted":
-            raise Misconfigured(f"{message.kind} was not accepted ({answer.code}).")
+    )
+    for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=tuple(records))):
+        reply = await publisher.ask(message)
+        if reply.status != "accepted":
+            raise Misconfigured(f"{message.kind} was not accepted ({reply.code}).")
 
 
 async def _open_account(
-    tx: Transaction, name: str, user: _User, password_hash: str, now: datetime, today: date, expires_on: date
+    tx: Transaction, name: str, user: _SampleUser, password_hash: str, now: datetime, today: date, expires_on: date
 ) -> None:
     message = RegistrationSubmitted(
-        registration_id=_id(name), email=address_of(name), password=f"none.{'A' * 64}", role=user.role, applicant=user.form,
+        registration_id=_account_id(name),
+        email=address_of(name),
+        password=PLACEHOLDER_PASSWORD,
+        role=user.role,
+        applicant=user.form,
         consent=Consent(terms_version=TERMS_VERSION, agreed_at=now),
-    )  # fmt: skip
-    await open_approved(tx, message, password_hash, by=_BY, now=now, set_on=today, expires_on=expires_on)
+    )
+    await open_approved(tx, message, password_hash, by=_SAMPLE_ACTOR, now=now, set_on=today, expires_on=expires_on)
 
 
 def _write_logins(file: Path, passwords: Mapping[str, str]) -> None:
@@ -169,5 +210,5 @@ def _read_logins(file: Path) -> Mapping[str, str]:
     return {name: password for name, _, password in (line.partition(" ") for line in lines)}
 
 
-def _id(name: str) -> str:
+def _account_id(name: str) -> str:
     return f"SAMPLE-{name.upper()}"

@@ -29,7 +29,7 @@ def need_sftp() -> None:
 
 
 def with_sftp(settings: Settings, *, is_private: bool) -> Settings:
-    """Return the settings in which a private site serves SFTP to this machine, unless they say otherwise."""
+    """Return the settings in which a local development site serves SFTP to this machine, unless they say otherwise."""
     if is_private and "sftp_listen" not in settings.model_fields_set and has_sftp():
         return settings.model_copy(update={"sftp_listen": "127.0.0.1:2222"})
     return settings

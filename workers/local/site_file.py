@@ -1,4 +1,8 @@
-"""Write and read the files that tell clients how to reach ``pmp up``: ``.local/env`` and ``.local/sealing-key``."""
+"""Write and read the files that tell clients how to reach a running ``pmp up``: ``.local/env`` and ``.local/sealing-key``.
+
+The sealing key decrypts the passwords in messages. ``publishers`` says which message types (kinds) each broker user may
+send, and the "entrance" is the HTTP API.
+"""
 
 from __future__ import annotations
 
@@ -25,25 +29,35 @@ _HEADER = """\
 
 
 def running_site(settings: Settings, local: Path = LOCAL, *, is_portal: bool = False) -> Settings:
-    """Return the settings for a command while ``pmp up`` runs. Missing values come from its files."""
-    found: dict[str, object] = {}
+    """Return the settings for a command that runs beside ``pmp up``. Missing values come from its files."""
+    updates: dict[str, object] = {}
     if not settings.amqp_url.get_secret_value() and (local / SITE_FILE).is_file():
-        site = _read(local / SITE_FILE)
-        found["amqp_url"] = SecretStr(site.get("PMP_AMQP_URL", ""))
-        found["management_url"] = SecretStr(site.get("PMP_MANAGEMENT_URL", ""))
-        found["console_listen"] = site.get("PMP_CONSOLE_LISTEN", settings.console_listen)
-        if not settings.publishers:  # as for the processes of `pmp up`
-            found |= all_rights(site.get("RABBITMQ_USER", "guest"))
-        if "PORTAL_KINDS" in site:
+        variables = _read_variables(local / SITE_FILE)
+        updates = _broker_settings(settings, variables)
+        if "PORTAL_KINDS" in variables:  # the site runs a portal
             if "portal_url" not in settings.model_fields_set:
-                found["portal_url"] = site["PMP_PORTAL_URL"]
+                updates["portal_url"] = variables["PMP_PORTAL_URL"]
             if is_portal:
-                found["amqp_url"] = SecretStr(site["PORTAL_AMQP_URL"])
-            settings = with_portal_user(settings.model_copy(update=found), tuple(site["PORTAL_KINDS"].split(",")))
-            found = {}
+                updates["amqp_url"] = SecretStr(variables["PORTAL_AMQP_URL"])
+            portal_kinds = tuple(variables["PORTAL_KINDS"].split(","))
+            # The portal's permissions extend those in the updates, so these must be applied first, and not again below.
+            settings = with_portal_user(settings.model_copy(update=updates), portal_kinds)
+            updates = {}
     if not settings.sealing_keys and (local / SEALING_KEY).is_file():
-        found["sealing_keys"] = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
-    return with_keys_of_store(settings, local).model_copy(update=found)
+        updates["sealing_keys"] = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
+    return with_keys_of_store(settings, local).model_copy(update=updates)
+
+
+def _broker_settings(settings: Settings, variables: Mapping[str, str]) -> dict[str, object]:
+    """Return the site's addresses and, unless some are configured, the same permissions that its own processes have."""
+    updates: dict[str, object] = {
+        "amqp_url": SecretStr(variables.get("PMP_AMQP_URL", "")),
+        "management_url": SecretStr(variables.get("PMP_MANAGEMENT_URL", "")),
+        "console_listen": variables.get("PMP_CONSOLE_LISTEN", settings.console_listen),
+    }
+    if not settings.publishers:
+        updates |= all_rights(variables.get("RABBITMQ_USER", "guest"))
+    return updates
 
 
 @contextmanager
@@ -59,6 +73,7 @@ def site_file(
     """Write the file while the site runs. Each line is ``NAME=value``, so that every shell and language can read it."""
     url = site.amqp_url.get_secret_value()
     login = urlsplit(url)
+    key_id, key_base64 = public_key
     values = {
         "PMP_AMQP_URL": url,
         "PMP_MANAGEMENT_URL": site.management_url.get_secret_value(),
@@ -66,8 +81,8 @@ def site_file(
         "ENTRANCE_URL": f"http://{site.entrance_listen}",
         "RABBITMQ_USER": login.username or "",
         "RABBITMQ_PASSWORD": login.password or "",
-        "SEALING_KEY_ID": public_key[0],
-        "SEALING_PUBLIC_KEY": public_key[1],
+        "SEALING_KEY_ID": key_id,
+        "SEALING_PUBLIC_KEY": key_base64,
     }
     if has_test_account:
         values["TEST_ACCOUNT"] = TEST_ACCOUNT
@@ -87,6 +102,6 @@ def site_file(
         file.unlink(missing_ok=True)
 
 
-def _read(file: Path) -> Mapping[str, str]:
+def _read_variables(file: Path) -> Mapping[str, str]:
     lines = (line.partition("=") for line in file.read_text().splitlines() if not line.startswith("#"))
     return {name: value for name, _, value in lines}

@@ -1,4 +1,10 @@
-"""Start everything with one command: broker, topology, store and all roles."""
+"""Implement ``pmp up``, which starts everything with one command: broker, queues, database and all worker roles.
+
+A "site" is one installation, represented by its settings. It is "private" if no broker is configured: a local
+development site that starts its own RabbitMQ and gets sample data. The "entrance" is the HTTP API, and the console is
+the operators' web page. Clients encrypt passwords to the public half of the sealing key. ``say`` is a callback that
+prints a line for the user.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +21,7 @@ from contextlib import (
     nullcontext,
     suppress,
 )
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -22,6 +29,7 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
+from handlers.context import Programme
 from handlers.program.publishers import all_rights
 from messages.errors import PmpError
 from store.operations import audit
@@ -64,6 +72,17 @@ from workers.web.role import new_link
 Server = TypeVar("Server")
 
 
+@dataclass(frozen=True, slots=True)
+class _Samples:
+    """The sample data that a site has."""
+
+    has_test_account: bool = False
+    logins: Mapping[str, str] = field(default_factory=dict)
+    """The password of each sample user, by name."""
+    needs_fills: bool = False
+    """Whether the sample prescriptions must still be sent."""
+
+
 async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
     """Run all roles until SIGINT or SIGTERM. A broker that was started for them ends too. The next run finds its messages.
 
@@ -73,58 +92,82 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False) -> None:
         Misconfigured: no broker can run here, a setting is wrong, or ``no_samples`` meets a site that has some.
     """
     is_private = not settings.amqp_url.get_secret_value()
-    async with prepared(settings, say) as placed, AsyncExitStack() as held:
-        entrance = placed.entrance_listen or "127.0.0.1:8485"
-        site = with_sftp(placed.model_copy(update={"entrance_listen": entrance}), is_private=is_private)
-        site = with_portal(site, is_private=is_private, held=held)
+    async with prepared(settings, say) as base_site, AsyncExitStack() as port_reservations:
+        api_address = base_site.entrance_listen or "127.0.0.1:8485"
+        site = with_sftp(base_site.model_copy(update={"entrance_listen": api_address}), is_private=is_private)
+        site = with_portal(site, is_private=is_private, held=port_reservations)
         programme = factory.programme_of(site)
-        key = programme.vault.sealing_key
-        public_key = (key.key_id, base64.b64encode(key.public_key).decode())
-        # So the first file gets its e-mail before a pharmacy is registered.
+        sealing_key = programme.vault.sealing_key
+        public_key = (sealing_key.key_id, base64.b64encode(sealing_key.public_key).decode())
         if is_private and site.transport == "folder":
+            # Emails only go to a folder. This default gives a file its status report before any pharmacy is registered.
             site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
-        needs_samples, logins, portal_login = False, {}, site.amqp_url
-        async with factory.open_store(site) as store:
-            if no_samples:
-                await rule_out_samples(store, factory.operator_of(site), factory.now())
-            gets_samples = is_private and not await is_without_samples(store)
-            if gets_samples:
-                needs_samples = bool(site.portal_listen) and await is_new(store)
-                await start_with_examples(store, site.programme.ndc_digits, factory.now())
-                await add_test_account(store, factory.now())
-                if needs_samples and _is_only_here(site):
-                    await add_sample_users(store, programme, factory.now(), LOCAL / LOGINS_FILE)
-                logins = dict(await sample_logins(store, LOCAL / LOGINS_FILE))
-                if await has_only_examples(store):
-                    say("Drugs:        made-up examples. For real data, run `pmp drugs update` first.")
-            elif is_private:
-                say("Samples:      none. This site is for a rehearsal, and lacks the protection of an installed one.")
-        if logins:
+
+        samples = await _prepare_samples(site, programme, say, is_private=is_private, no_samples=no_samples)
+        if samples.logins:
             site = site.model_copy(update={"programme": open_to_any_pharmacy(site.programme)})
+        portal_amqp_url = site.amqp_url
         if is_private and site.portal_listen:
-            portal_login = await add_portal_user(site)
-        for_clients = site_file(
-            site, public_key, portal_login=portal_login, logins=logins, has_test_account=gets_samples
+            portal_amqp_url = await add_portal_user(site)
+
+        client_file = site_file(
+            site,
+            public_key,
+            portal_login=portal_amqp_url,
+            logins=samples.logins,
+            has_test_account=samples.has_test_account,
         )
-        with for_clients if is_private else nullcontext() as file:
-            for line in whereabouts(site, public_key, file, has_test_account=gets_samples):
-                say(line)
-            say(f"HTTP:         http://{site.entrance_listen}")
-            if site.console_listen:
-                async with factory.open_store(site) as store:
-                    say(f"Console:      {await new_link(store, site)} (works once)")
-            portal = site.model_copy(update={"amqp_url": portal_login})
-            async with serving_portal(portal) if site.portal_listen else nullcontext(), sftp_of(site, say):
-                await _run_roles(site, say, logins, needs_fills=needs_samples and bool(logins))
+        with client_file if is_private else nullcontext() as file:
+            await _print_addresses(site, public_key, file, say, has_test_account=samples.has_test_account)
+            portal_settings = site.model_copy(update={"amqp_url": portal_amqp_url})
+            portal_server = serving_portal(portal_settings) if site.portal_listen else nullcontext()
+            async with portal_server, sftp_of(site, say):
+                await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills)
         say("Stopping. The last messages are finished first.")
+
+
+async def _prepare_samples(
+    site: Settings, programme: Programme, say: Say, *, is_private: bool, no_samples: bool
+) -> _Samples:
+    """Add sample drugs and users to a local development site, unless samples are ruled out now or were in an earlier run."""
+    async with factory.open_store(site) as store:
+        if no_samples:
+            await rule_out_samples(store, factory.operator_of(site), factory.now())
+        if not is_private:
+            return _Samples()
+        if await is_without_samples(store):
+            say("Samples:      none. This site is for a rehearsal, and lacks the protection of an installed one.")
+            return _Samples()
+
+        is_new_with_portal = bool(site.portal_listen) and await is_new(store)
+        await start_with_examples(store, site.programme.ndc_digits, factory.now())
+        await add_test_account(store, factory.now())
+        if is_new_with_portal and _is_portal_loopback_only(site):
+            await add_sample_users(store, programme, factory.now(), LOCAL / LOGINS_FILE)
+        logins = dict(await sample_logins(store, LOCAL / LOGINS_FILE))
+        if await has_only_examples(store):
+            say("Drugs:        made-up examples. For real data, run `pmp drugs update` first.")
+        return _Samples(has_test_account=True, logins=logins, needs_fills=is_new_with_portal and bool(logins))
+
+
+async def _print_addresses(
+    site: Settings, public_key: tuple[str, str], file: Path | None, say: Say, *, has_test_account: bool
+) -> None:
+    """Tell the user where everything is, including a one-time sign-in link to the console."""
+    for line in whereabouts(site, public_key, file, has_test_account=has_test_account):
+        say(line)
+    say(f"HTTP:         http://{site.entrance_listen}")
+    if site.console_listen:
+        async with factory.open_store(site) as store:
+            say(f"Console:      {await new_link(store, site)} (works once)")
 
 
 async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, needs_fills: bool) -> None:
     """Run the roles. When they work, send the sample fills and say where the portal is."""
-    working = asyncio.Event()
+    roles_ready = asyncio.Event()
 
     async def greet() -> None:
-        await working.wait()
+        await roles_ready.wait()
         if needs_fills:
             url = site.amqp_url.get_secret_value()
             try:
@@ -144,7 +187,7 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
 
     greeting = asyncio.create_task(greet())
     try:
-        await bootstrap.run(site, on_ready=working.set, bulk_command=BULK_COMMAND)
+        await bootstrap.run(site, on_ready=roles_ready.set, bulk_command=BULK_COMMAND)
     finally:
         greeting.cancel()
 
@@ -152,32 +195,32 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
 def with_portal(settings: Settings, *, is_private: bool, held: AsyncExitStack | None = None) -> Settings:
     """Return the settings with free addresses, and with the portal that this site runs.
 
-    A private site runs one unless it names another. While only this machine can reach it, it needs no second factor.
+    A local development site runs one unless it names another. While only this machine can reach it, it needs no second factor.
     """
-    given = settings.model_fields_set
-    if is_private and given.isdisjoint({"portal_listen", "portal_url"}):
+    explicit_settings = settings.model_fields_set
+    if is_private and explicit_settings.isdisjoint({"portal_listen", "portal_url"}):
         settings = settings.model_copy(update={"portal_listen": "127.0.0.1:8480"})
     site = with_free_addresses(settings, held)
-    if "portal_url" in given:  # It names the port, so no other one helps.
+    if "portal_url" in explicit_settings:  # the URL names the port, so the portal cannot move to another one
         site = site.model_copy(update={"portal_listen": settings.portal_listen})
     elif site.portal_listen:
         scheme = "https" if site.portal_certificate else "http"
         site = site.model_copy(update={"portal_url": f"{scheme}://{site.portal_listen}"})
     if not (is_private and site.portal_listen):
         return site
-    if _is_only_here(site) and "second_factor_required" not in site.programme.model_fields_set:
+    if _is_portal_loopback_only(site) and "second_factor_required" not in site.programme.model_fields_set:
         site = site.model_copy(
             update={"programme": site.programme.model_copy(update={"second_factor_required": False})}
         )
     return with_portal_user(site, sent_kinds(has_ehr=bool(site.portal_ehrs)))
 
 
-def _is_only_here(site: Settings) -> bool:
+def _is_portal_loopback_only(site: Settings) -> bool:
     return is_loopback(site.portal_listen) and is_loopback(urlsplit(site.portal_url).netloc)
 
 
 async def with_own_keys(settings: Settings, local: Path = LOCAL) -> Settings:
-    """Return the settings with the site's keys for audit trail and reports. A new private site makes them now.
+    """Return the settings with the site's keys for audit trail and reports. A new local development site makes them now.
 
     A store that has an audit trail gets no new key, because other processes may use it with the keys that it had.
     """
@@ -193,13 +236,16 @@ def with_free_addresses(settings: Settings, held: AsyncExitStack | None = None) 
 
     The stack ``held`` keeps the ports for this process. Otherwise a site that starts at the same time may choose them, too.
     """
-    free = {}
-    with ExitStack() as briefly:
+    new_addresses = {}
+    with ExitStack() as temporary_reservations:
         for name in ("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen"):
             address: str = getattr(settings, name)
-            if address and (kept := (held or briefly).enter_context(reserved(address))) != address:
-                free[name] = kept
-    return settings.model_copy(update=free)
+            if not address:
+                continue
+            reserved_address = (held or temporary_reservations).enter_context(reserved(address))
+            if reserved_address != address:
+                new_addresses[name] = reserved_address
+    return settings.model_copy(update=new_addresses)
 
 
 @asynccontextmanager
@@ -209,14 +255,15 @@ async def prepared(settings: Settings, say: Say, *, local: Path = LOCAL) -> Asyn
     If no broker is set, a private RabbitMQ runs while the block runs. The folder ``local`` keeps its data and the sealing key for
     the next run.
     """
-    async with with_broker(settings, say, kept=local / "rabbitmq") as placed:
-        site = with_keys_of_store(placed, local)
+    async with with_broker(settings, say, kept=local / "rabbitmq") as with_broker_settings:
+        site = with_keys_of_store(with_broker_settings, local)
         await declare(site.amqp_url.get_secret_value(), factory.management_of(site), plan())
         async with (
             migrated(partial(factory.open_store, site), site.store_patience_seconds) as store,
             aclosing(Ownership(store, site.amqp_url.get_secret_value())) as ownership,
         ):
-            await ownership.claim()  # before anything is put into the store, or published
+            # Make sure that the broker's virtual host belongs to this database, before anything is stored or published.
+            await ownership.claim()
             await refuse_lost_key_files(store, site, local, say)
         yield with_sealing_key(site, local / SEALING_KEY)
 
@@ -232,13 +279,13 @@ async def with_broker(settings: Settings, say: Say, *, kept: Path | None = None)
         return
     with ExitStack() as stack:
         broker = await started(stack, private_rabbitmq(say, kept=kept))
-        site = settings.model_copy(
-            update={
-                "amqp_url": SecretStr(broker.amqp_url),
-                "management_url": SecretStr(broker.management_url or ""),
-            }
-            | ({} if settings.publishers else all_rights(urlsplit(broker.amqp_url).username or "guest"))
-        )
+        updates: dict[str, object] = {
+            "amqp_url": SecretStr(broker.amqp_url),
+            "management_url": SecretStr(broker.management_url or ""),
+        }
+        if not settings.publishers:
+            updates |= all_rights(urlsplit(broker.amqp_url).username or "guest")
+        site = settings.model_copy(update=updates)
         try:
             yield site
         finally:
@@ -249,10 +296,10 @@ async def with_broker(settings: Settings, say: Say, *, kept: Path | None = None)
 async def say_what_goes(site: Settings, say: Say) -> None:
     """Warn how many messages are lost with a broker that keeps nothing. The store keeps its data."""
     with suppress(PmpError):  # an error of the block is more important
-        if number := sum(
-            queue.depth or 0 for queue in await depths(site.amqp_url.get_secret_value(), factory.management_of(site))
-        ):
-            say(f"This broker keeps nothing. {number} messages in its queues are lost. Publish them again.")
+        queues = await depths(site.amqp_url.get_secret_value(), factory.management_of(site))
+        message_count = sum(queue.depth or 0 for queue in queues)
+        if message_count:
+            say(f"This broker keeps nothing. {message_count} messages in its queues are lost. Publish them again.")
 
 
 async def started(stack: ExitStack, server: AbstractContextManager[Server]) -> Server:
@@ -279,7 +326,7 @@ def whereabouts(
 ) -> list[str]:
     """Return lines that say where everything is. Passwords are only in the file.
 
-    The public key has an id and a text for portals. Only a private broker has a ``file`` for clients.
+    The public key has an ID and a text for portals. Only a private broker has a ``file`` for clients.
     """
     mail = site.mail_folder if site.transport == "folder" else f"by {site.smtp_host}:{site.smtp_port}"
     keys = "password, public key and a test account" if has_test_account else "password and public key"

@@ -12,12 +12,13 @@ from store.dispensing import drugs
 from store.operations import audit, overview
 from workers.local.sample_account import TEST_ACCOUNT
 
-_RECORD: Final = "site without samples"
+_AUDIT_SUBJECT: Final = "site without samples"
+"""The decision is stored as an operator's action in the audit trail, under this subject."""
 
 
 async def is_without_samples(store: Store) -> bool:
     """Return whether ``pmp up --no-samples`` has ever run on this store."""
-    return await store.read(lambda tx: overview.has_acts(tx, _RECORD))
+    return await store.read(lambda tx: overview.has_acts(tx, _AUDIT_SUBJECT))
 
 
 async def rule_out_samples(store: Store, operator: audit.Operator, now: datetime) -> None:
@@ -27,13 +28,15 @@ async def rule_out_samples(store: Store, operator: audit.Operator, now: datetime
         Misconfigured: it has some already.
     """
 
-    async def unit(tx: Transaction) -> None:
+    async def record_decision(tx: Transaction) -> None:
         if await accounts.get(tx, TEST_ACCOUNT) is not None or "example" in await drugs.last_loads(tx):
             raise Misconfigured(
                 "This site has sample users or example drugs, which must not mix with real data. "
                 "Run `pmp up --no-samples` in a new folder. If PMP_STORE is set, name a new store, too."
             )
-        if not await overview.has_acts(tx, _RECORD):
-            await audit.record_act(tx, "samples ruled out", _RECORD, operator=operator, why="--no-samples", now=now)
+        if not await overview.has_acts(tx, _AUDIT_SUBJECT):
+            await audit.record_act(
+                tx, "samples ruled out", _AUDIT_SUBJECT, operator=operator, why="--no-samples", now=now
+            )
 
-    await store.write(unit)
+    await store.write(record_decision)
