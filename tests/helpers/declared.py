@@ -71,17 +71,16 @@ def watched(handler):
             check_outcome(handler.kind, prepared)
         return prepared
 
-    async def private_answer(context):
-        result = await handler.private_answer(context)
+    async def build_result(context):
+        result = await handler.reply.build_result(context)
         check_outcome(handler.kind, Done(result))
         return result
 
-    return replace(
-        handler,
-        handle_all=handle_all,
-        prepare=handler.prepare and wraps(handler.prepare)(prepare),
-        private_answer=handler.private_answer and wraps(handler.private_answer)(private_answer),
-    )
+    reply = handler.reply
+    if reply.build_result:
+        reply = replace(reply, build_result=wraps(reply.build_result)(build_result))
+    checked = replace(handler, handle_all=handle_all, prepare=handler.prepare and wraps(handler.prepare)(prepare))
+    return checked.with_reply(reply)
 
 
 def check_outcome(kind, outcome):

@@ -53,8 +53,8 @@ class Office:
             context = handler_context(tx, envelope, decoded, self.programme, seq=seq, now=self.now, prepared=prepared)
             (outcome,) = await handler.handle_all([context])
             assert isinstance(outcome, Done | Refuse)
-            if outcome == DONE and handler.private_answer is not None:
-                return Done(await handler.private_answer(context))
+            if outcome == DONE and handler.reply.build_result is not None:
+                return Done(await handler.reply.build_result(context))
             return outcome
 
         return await self.store.write(unit)

@@ -163,5 +163,5 @@ def _reports() -> frozenset[str]:
         kind
         for kind, model in kinds().items()
         if model.family == "dispensation"
-        and not (handlers()[kind].only_reads or is_private(kind) or sealed_fields(model))
+        and not (handlers()[kind].reply.is_read_only or is_private(kind) or sealed_fields(model))
     )

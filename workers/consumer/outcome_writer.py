@@ -10,7 +10,7 @@ from typing import Any, Literal, assert_never
 
 from handlers.context import HandlerContext, Programme
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
-from handlers.registry import handlers
+from handlers.registry import ReplyPolicy, handlers
 from handlers.rights import repeats
 from handlers.secrets.stored_bodies import seal_body, shorten_body
 from messages.answer import ANSWER_KIND, Answer
@@ -91,7 +91,7 @@ class OutcomeWriter:
         if known.digest != one.envelope.digest():
             await self._refuse_used_id(one._replace(envelope=one.envelope.with_reused_id()))
             return
-        if known.state == "done" and one.message is not None and handlers()[one.envelope.kind].only_reads:
+        if known.state == "done" and one.message is not None and handlers()[one.envelope.kind].reply.is_read_only:
             await self._run_handler(one.envelope.kind, [(known.seq, one)])
             return
         self.summary.outcomes.append((one.envelope.kind, "duplicate"))
@@ -241,17 +241,23 @@ class OutcomeWriter:
         await self._write(claimed[one.envelope.key], one, Dead(reason, self.attempt.number))
 
     def _answer_done(self, seq: int, one: PreparedMessage, outcome: Done) -> None:
-        handler = handlers().get(one.envelope.kind)
-        if handler is not None and handler.only_reads and outcome.result is not None:
-            if one.envelope.reply_to:
-                self.summary.private_answers.append((self._context(seq, one, self.tx), outcome.result))
-        elif outcome.result is not None:
-            self._answers[seq] = answers.accepted(one.envelope, outcome)  # stored, so a duplicate gets the same answer
-            self._send_answer(seq, one.envelope, self._answers[seq])
-        elif one.envelope.reply_to and one.message is not None and handler is not None and handler.private_answer:
-            self.summary.private_answers.append((self._context(seq, one, self.tx), None))
-        elif one.envelope.reply_to:
-            self._send_answer(seq, one.envelope, answers.accepted(one.envelope, outcome))
+        """Arrange the reply to an accepted message, as its handler's reply policy says."""
+        envelope = one.envelope
+        handler = handlers().get(envelope.kind)  # The kind of an old message may no longer exist.
+        policy = ReplyPolicy.stored() if handler is None else handler.reply
+        has_result = outcome.result is not None
+        if has_result and not policy.is_read_only:
+            reply = answers.accepted(envelope, outcome)
+            self._answers[seq] = reply  # The inbox keeps it, so that a duplicate gets the same reply.
+            self._send_answer(seq, envelope, reply)
+            return
+        if not envelope.reply_to:
+            return
+        builds_result_later = policy.build_result is not None and one.message is not None
+        if has_result or builds_result_later:  # This reply is sent after the commit, and is never stored.
+            self.summary.private_answers.append((self._context(seq, one, self.tx), outcome.result))
+        else:
+            self._send_answer(seq, envelope, answers.accepted(envelope, outcome))
 
     def _reject(self, seq: int, envelope: Envelope, state: Literal["refused", "dead"], why: Refuse | Reason) -> None:
         self.summary.outcomes.append((envelope.kind, state))

@@ -43,11 +43,11 @@ async def send_replies(summary: Summary, store: Store, send: Callable[[Envelope,
     """Send the answers that are stored nowhere. If one is lost, its sender repeats the message and gets a new one."""
 
     async def reply(context: HandlerContext[Any, Any], result: Mapping[str, JsonValue] | None) -> None:
-        handler = handlers()[context.envelope.kind]
+        policy = handlers()[context.envelope.kind].reply
         with _logging_loss(context.envelope):
-            if result is None and (make := handler.private_answer) is not None:
-                with long_reads(handler.reads_long(context.message)):
-                    result = await store.read(lambda tx: make(replace(context, tx=tx)))
+            if result is None and (build_result := policy.build_result) is not None:
+                with long_reads(policy.is_slow(context.message)):
+                    result = await store.read(lambda tx: build_result(replace(context, tx=tx)))
             await send(context.envelope, accepted(context.envelope, Done(result)))
 
     if summary.private_answers:  # together, so that they wait for the store only once

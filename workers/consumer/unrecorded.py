@@ -20,7 +20,7 @@ from workers.consumer.sources import Source
 
 def is_unrecorded(kind: str) -> bool:
     """Return whether messages of this kind leave no record."""
-    return kind in handlers() and not handlers()[kind].is_recorded
+    return kind in handlers() and not handlers()[kind].reply.is_recorded
 
 
 def split_unrecorded(
