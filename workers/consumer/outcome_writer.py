@@ -35,7 +35,7 @@ ClaimedMessage = tuple[int, PreparedMessage]
 
 @dataclass(slots=True)
 class OutcomeWriter:
-    """Writes the outcomes of one transaction. ``finish`` writes what all messages have in common, with one statement each."""
+    """Writes the outcomes of one transaction. ``flush`` writes what all messages have in common, with one statement each."""
 
     tx: Transaction
     programme: Programme
@@ -107,7 +107,7 @@ class OutcomeWriter:
         else:
             self._answer_done(known.seq, one if known.state == "done" else one._replace(message=None), DONE)
 
-    async def finish(self) -> Summary:
+    async def flush(self) -> Summary:
         """Write the outcomes, the outgoing messages and the audit trail. Make messages due whose prerequisites exist now."""
         await self._write_inbox()
         await outbox.stage_all(self.tx, self._outgoing, self.now)

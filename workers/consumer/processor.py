@@ -1,7 +1,8 @@
-"""The main path: prepare the messages, claim them in the inbox, handle them and commit. Then the caller acknowledges them.
+"""The main path of a message, in five steps: prepare, claim, handle, commit and reply. The caller then acknowledges it.
 
-One transaction handles all messages of an attempt. If it fails, each message is handled alone, so a bad one does not block the
-others. New, redelivered, stored and deferred messages all take this path.
+An *attempt* is a group of messages that share one transaction. If it fails, each message is processed alone, so that a bad one
+does not block the others. The *inbox* is the table of all received messages, which detects duplicates. The *journal* is an
+optional RabbitMQ stream with a change record for each commit, from which a restored backup is brought up to date.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import TypeVar, TypeVarTuple
+from typing import NamedTuple, TypeVar, TypeVarTuple
 
 import structlog
 
@@ -26,6 +27,7 @@ from messages.errors import Permanent
 from messages.message import Message, sealed_fields
 from store.contract import Store, Transaction
 from store.dispensing import publishers
+from store.messaging.inbox import Claimed
 from workers.consumer import read_ahead
 from workers.consumer.attempt import (
     SERVICE_AWAY,
@@ -48,95 +50,153 @@ Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")
 log = structlog.get_logger("pmp.process")
 
-_UNPACKED_BYTES_MAX = 128 * 1024  # this takes a fraction of a millisecond; larger bodies are unpacked in a thread
+_UNPACKED_BYTES_MAX = 128 * 1024  # Decompressing this takes under a millisecond. Larger bodies are decoded in a thread.
 
 
-async def _drop(envelope: Envelope, answer: str) -> None:
-    """Send no private answers, where there is no broker."""
+async def _discard_reply(envelope: Envelope, answer: str) -> None:
+    """Send nothing. This is the default for a processor without a broker."""
+
+
+class _Claim(NamedTuple):
+    """The result of the claim step."""
+
+    recorded: list[PreparedMessage]
+    """The messages that belong in the inbox, both new ones and duplicates."""
+    inbox_numbers: Claimed
+    """The sequence number that the inbox gave each new message, by sender and message id."""
+    unrecorded: list[PreparedMessage]
+    """The messages whose reply policy lets them skip the inbox."""
 
 
 @dataclass(slots=True)
 class Processor:
-    """Processes messages with one store. ``wake`` is called after each commit with new work for other services."""
+    """Processes new, redelivered, backlogged and deferred messages against one store."""
 
     store: Store
     programme: Programme
+    """The site's settings. Its ``publishers`` say which sender (broker user) may send which kinds of message."""
     clock: Callable[[], datetime]
     threads: Executor
     limits: Limits
     wake: Callable[[], None] = lambda: None
-    send_privately: Callable[[Envelope, str], Awaitable[None]] = _drop
-    """Sends an answer that is stored nowhere (``workers.relay.private_replies``)."""
+    """Wakes the relay after a commit that leaves it something to do."""
+    send_privately: Callable[[Envelope, str], Awaitable[None]] = _discard_reply
+    """Sends a reply directly, without storing it (``workers.relay.private_replies``)."""
     notes: Journal | None = None
-    """Gets each commit, before its messages are answered and acknowledged."""
+    """The journal. It gets each commit before the messages are answered and acknowledged."""
     count: Callable[[metrics.Commit], None] = metrics.count_commit
+    """Records the metrics of a commit."""
 
     async def process(self, attempt: Attempt) -> None:
-        """Handle the messages of one attempt in one transaction. The caller acknowledges them when this returns.
+        """Bring each message of the attempt to a committed outcome. The caller acknowledges them when this returns.
 
         Raises:
-            StoreAway: not all messages are committed. Call this again with the same attempt when the store is back.
+            StoreAway: not all messages are committed. Call this again with the same attempt when the store is available.
             StoreUnusable: the database is damaged. The messages stay in the broker.
         """
-        if dead := if_poison(attempt):
-            await self.finish(attempt, dead)
+        if dead_letter := if_poison(attempt):  # The message has crashed the process too often.
+            await self.store_decision(attempt, dead_letter)
             return
         try:
-            await self._commit(attempt, await self.prepare(attempt))
-        except SERVICE_AWAY:
+            await self._run_steps(attempt)
+        except SERVICE_AWAY:  # An outage is not the fault of any message.
             raise
         except Exception as error:  # noqa: BLE001 - a bug in one message must not block the others
-            await self._recover(attempt, error)
+            await self._isolate_failure(attempt, error)
 
-    async def _commit(self, attempt: Attempt, messages: Sequence[PreparedMessage]) -> None:
+    async def store_decision(self, attempt: Attempt, decision: Wait | Dead) -> None:
+        """Defer the messages or make them dead letters, without running a handler."""
+        await self._run_steps(attempt, decision)
+
+    async def _run_steps(self, attempt: Attempt, decision: Wait | Dead | None = None) -> None:
+        """Run the five steps. With a ``decision``, every message gets that outcome instead of its handler's."""
+        if decision is None:
+            messages = await self.prepare(attempt)
+        else:
+            messages = await self._prepare_with_decision(attempt, decision)
+
+        async def claim_and_handle(tx: Transaction, now: datetime) -> Summary:
+            claim = await self._claim(tx, attempt, messages, now)
+            return await self._handle(tx, attempt, claim, now)
+
+        summary = await self._commit(attempt, claim_and_handle)
+        await self._reply(summary)
+
+    async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
+        """Step 1: do the slow work before the transaction, one message at a time, so that other queues also get a thread."""
+        await self.learn_senders(attempt.envelopes)
+        return [await self._prepare_message(envelope, attempt) for envelope in attempt.envelopes]
+
+    async def _claim(
+        self, tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
+    ) -> _Claim | None:
+        """Step 2: enter the messages in the inbox. Return None if another process has taken them over."""
+        recorded, unrecorded = split_unrecorded(messages, attempt.source)
+        envelopes = [message.envelope for message in recorded]
+        inbox_numbers = await attempt.source.claim(tx, envelopes, now)
+        return None if inbox_numbers is None else _Claim(recorded, inbox_numbers, unrecorded)
+
+    async def _handle(self, tx: Transaction, attempt: Attempt, claim: _Claim | None, now: datetime) -> Summary:
+        """Step 3: run the handlers, answer duplicates and write all outcomes."""
+        if claim is None:
+            return Summary()
+        writer = OutcomeWriter(tx, self.programme, attempt, now, claim.inbox_numbers.anyone_waits)
+        await writer.handle_claimed(claim.recorded, claim.inbox_numbers)
+        for message in claim.unrecorded:
+            await answer_unrecorded(tx, message, self.programme, now, writer.summary)
+        await attempt.source.finish(tx, attempt.envelopes)  # This deletes the attempt counter or the deferred row.
+        return await writer.flush()
+
+    async def _commit(self, attempt: Attempt, write: Callable[[Transaction, datetime], Awaitable[Summary]]) -> Summary:
+        """Step 4: run ``write`` in a transaction and commit it. Return when the journal has the change, too."""
         await self._journal.catch_up()
-        now, began, read_on = self.clock(), time.monotonic(), read_ahead.during_commit(self._decode, len(messages))
+        now = self.clock()
+        started = time.monotonic()
+        start_read_ahead = read_ahead.during_commit(self._decode, len(attempt.envelopes))
 
         async def transaction(tx: Transaction) -> tuple[Summary, Sealed | None]:
-            written = await self.write_outcomes(tx, attempt, messages, now), await self._journal.seal_within(tx)
-            read_on()
-            return written
+            summary = await write(tx, now)
+            change_records = await self._journal.seal_within(tx)
+            start_read_ahead()  # The next batch is decoded while this one waits for the disk.
+            return summary, change_records
 
-        summary, note = await self.store.write(transaction)
-        self.count(metrics.Commit(summary.outcomes, time.monotonic() - began, attempt.sent_times, self.clock()))
+        summary, change_records = await self.store.write(transaction)
+        seconds = time.monotonic() - started
+        self.count(metrics.Commit(summary.outcomes, seconds, attempt.sent_times, self.clock()))
         log_outcomes(summary)
-        await self._journal.publish(note)
+        await self._journal.publish(change_records)
+        return summary
+
+    async def _reply(self, summary: Summary) -> None:
+        """Step 5: wake the relay, which sends the stored replies, and send those that are never stored."""
         if summary.has_new_work:
             self.wake()
         await send_replies(summary, self.store, self.send_privately)
 
-    async def write_outcomes(
-        self, tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
-    ) -> Summary:
-        """Claim the messages, run the handlers, answer duplicates and write all outcomes."""
-        recorded, unrecorded = split_unrecorded(messages, attempt.source)
-        claimed = await attempt.source.claim(tx, [message.envelope for message in recorded], now)
-        if claimed is None:
-            return Summary()
-        writer = OutcomeWriter(tx, self.programme, attempt, now, claimed.anyone_waits)
-        await writer.handle_claimed(recorded, claimed)
-        for message in unrecorded:
-            await answer_unrecorded(tx, message, self.programme, now, writer.summary)
-        await attempt.source.finish(tx, attempt.envelopes)
-        return await writer.finish()
-
-    async def _recover(self, attempt: Attempt, error: Exception) -> None:
-        """Run each message of a failed batch alone. Store the failure of a single one."""
+    async def _isolate_failure(self, attempt: Attempt, error: Exception) -> None:
+        """Process each message of a failed batch alone. If a message failed alone, store it for a retry or as a dead letter."""
         if len(attempt.envelopes) > 1:
             log.warning("batch_split", messages=len(attempt.envelopes), error=type(error).__name__)
             for envelope in attempt.envelopes:
                 await self.process(replace(attempt, envelopes=[envelope]))
-        else:
-            kind, message_id = attempt.envelopes[0].kind, attempt.envelopes[0].message_id
-            log.error(
-                "handler_failed", kind=kind, message_id=message_id, error=type(error).__name__, where=places(error)
-            )
-            await self.finish(attempt, after_failure(error, attempt, self.clock(), self.programme.policy))
+            return
+        envelope = attempt.envelopes[0]
+        log.error(
+            "handler_failed",
+            kind=envelope.kind,
+            message_id=envelope.message_id,
+            error=type(error).__name__,
+            where=places(error),
+        )
+        decision = after_failure(error, attempt, self.clock(), self.programme.policy)
+        await self.store_decision(attempt, decision)
 
-    async def finish(self, attempt: Attempt, decision: Wait | Dead) -> None:
-        """Store the decision about the messages. No handler runs."""
-        await self.learn_senders(attempt.envelopes)
-        await self._commit(attempt, [await self._decided(envelope, decision) for envelope in attempt.envelopes])
+    async def write_outcomes(
+        self, tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
+    ) -> Summary:
+        """Run only the claim and handle steps, in the caller's transaction. A dry run uses this and then rolls back."""
+        claim = await self._claim(tx, attempt, messages, now)
+        return await self._handle(tx, attempt, claim, now)
 
     async def write_noted(self, unit: Callable[[Transaction], Awaitable[None]]) -> None:
         """Commit a change that no handler makes. Return when the journal has it, so that the caller may acknowledge."""
@@ -146,46 +206,58 @@ class Processor:
 
     @property
     def _journal(self) -> Journal:
+        """Return the site's journal, or one that does nothing."""
         return self.notes or Journal()
 
-    async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
-        """Do the slow work before the transaction. Messages are prepared one at a time, so other queues get a thread, too."""
-        await self.learn_senders(attempt.envelopes)
-        return [await self._prepare_one(envelope, attempt) for envelope in attempt.envelopes]
-
     async def learn_senders(self, envelopes: Sequence[Envelope]) -> None:
-        """Ask the store about senders that the settings do not name, so that an added or removed one counts at once."""
-        known = self.programme.publishers
-        if asked := known.may_be_added(envelope.sender for envelope in envelopes):
-            known.learn(asked, await self.store.read(lambda tx: publishers.active_among(tx, asked)))
+        """Look up the senders that the settings do not list, so that adding or removing one takes effect immediately."""
+        authorized = self.programme.publishers
+        unlisted_senders = authorized.may_be_added(envelope.sender for envelope in envelopes)
+        if unlisted_senders:
+            active_senders = await self.store.read(lambda tx: publishers.active_among(tx, unlisted_senders))
+            authorized.learn(unlisted_senders, active_senders)
 
-    async def _prepare_one(self, envelope: Envelope, attempt: Attempt) -> PreparedMessage:
+    async def _prepare_message(self, envelope: Envelope, attempt: Attempt) -> PreparedMessage:
+        """Decode one message and run its handler's ``prepare`` function, if it has one."""
         try:
-            envelope = open_body(envelope, self.programme.vault)  # it is sealed if an operator replays it
+            envelope = open_body(envelope, self.programme.vault)  # A replayed dead letter is encrypted.
             message = await self._in_thread(self._decode, envelope) if _is_large(envelope) else self._decode(envelope)
         except Permanent as error:
-            return await self._decided(envelope, Dead(reason_of(error)))
+            return await self._attach_decision(envelope, Dead(reason_of(error)))
         handler = handlers()[message.kind]
         if handler.prepare is None:
             return PreparedMessage(envelope, message)
         read_first = handler.read_first
         snapshot = None if read_first is None else await self.store.read(lambda tx: read_first(tx, message))
-        is_earlier = bool(sealed_fields(type(message))) and await attempt.source.is_from_before_upgrade(self.store)
-        received_at = attempt.received_at_of(envelope)
-        context = PrepareContext(envelope, self.programme, self.clock(), received_at, snapshot, is_earlier)
+        has_secrets = bool(sealed_fields(type(message)))
+        is_from_before_upgrade = has_secrets and await attempt.source.is_from_before_upgrade(self.store)
+        context = PrepareContext(
+            envelope=envelope,
+            programme=self.programme,
+            now=self.clock(),
+            received_at=attempt.received_at_of(envelope),
+            snapshot=snapshot,
+            is_from_before_upgrade=is_from_before_upgrade,
+        )
         prepared = await self._in_thread(handler.prepare, message, context)
         if isinstance(prepared, Refuse):
             return PreparedMessage(envelope, message, decision=prepared)
         return PreparedMessage(envelope, message, prepared)
 
     def _decode(self, envelope: Envelope) -> Message:
+        """Decode a message, and check that its sender may send this kind and act for the person that it names."""
         self.programme.publishers.check(envelope)
         message = read_ahead.decoded(envelope) or decode(envelope, self.limits)
         self.programme.publishers.check_person(envelope.sender, message)
         return message
 
-    async def _decided(self, envelope: Envelope, decision: Wait | Dead) -> PreparedMessage:
-        if isinstance(decision, Dead):
+    async def _prepare_with_decision(self, attempt: Attempt, decision: Wait | Dead) -> list[PreparedMessage]:
+        """Prepare messages whose outcome is already decided. They are not decoded."""
+        await self.learn_senders(attempt.envelopes)
+        return [await self._attach_decision(envelope, decision) for envelope in attempt.envelopes]
+
+    async def _attach_decision(self, envelope: Envelope, decision: Wait | Dead) -> PreparedMessage:
+        if isinstance(decision, Dead):  # Encrypting its body is slow work, so it precedes the transaction.
             envelope = await self._in_thread(body_to_keep, envelope, decision.reason, self.programme)
         return PreparedMessage(envelope, decision=decision)
 

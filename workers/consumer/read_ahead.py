@@ -1,6 +1,11 @@
-"""Decode the next batch while the present one is committed. The event loop would only wait for the disk then.
+"""Decode the next batch while the current one commits, when the event loop would otherwise only wait for the disk.
 
-Nothing is decided here. A message that was not read ahead, or could not be, is decoded when its batch begins.
+This is only a cache. A message that is missing from it is decoded when its own batch begins. It works in three steps:
+
+1. The consumer processes each batch inside ``ReadAhead.batch``. A context variable makes the cache available to the processor,
+   so the layers in between need not pass it along.
+2. At the end of its transaction, the processor calls the function from ``during_commit``, which decodes the waiting deliveries.
+3. In the next batch, the processor finds those messages with ``decoded``.
 """
 
 from __future__ import annotations
@@ -15,67 +20,83 @@ from messages.message import Message
 from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered
 
-_BODY_BYTES_MAX = 4096  # A single record. A whole batch of such bodies is decoded in milliseconds.
+_BODY_BYTES_MAX = 4096  # This fits a single record. A whole batch of such bodies is decoded in milliseconds.
 
 _current: ContextVar[ReadAhead | None] = ContextVar("read_ahead", default=None)
 
 
 class ReadAhead:
-    """Holds what is known of one consumer's present batch and of its next one.
+    """The decoded messages of one consumer's current batch and of its next one.
 
-    Objects are found by their identity, because senders and channels may use an id or a tag twice.
+    Objects are looked up by identity, because a sender may reuse a message id and a new channel reuses delivery tags.
+
+    Args:
+        waiting: returns the deliveries that will form the next batch, without removing them from the consumer's buffer.
     """
 
     def __init__(self, waiting: Callable[[], Sequence[Delivered]]) -> None:
-        self._waiting = waiting
-        self._next: dict[int, tuple[Delivered, Envelope, Message]] = {}
-        self._present: dict[int, Message] = {}
+        self._peek_next_batch = waiting
+        self._next_batch: dict[int, tuple[Delivered, Envelope, Message]] = {}
+        """The key is the ``id`` of the delivery. Holding the delivery itself keeps Python from reusing that ``id``."""
+        self._current_batch: dict[int, Message] = {}
+        """The key is the ``id`` of the envelope."""
 
     @contextmanager
     def batch(self, batch: Sequence[Delivered]) -> Iterator[list[Envelope]]:
         """Provide the envelopes of a batch. This task's processor reads ahead while the block runs."""
-        read, self._next = self._next, {}
+        already_decoded = self._next_batch
+        self._next_batch = {}
         envelopes = []
-        for one in batch:
-            if known := read.get(id(one)):
-                _, envelope, message = known
-                self._present[id(envelope)] = message
+        for delivery in batch:
+            if cached := already_decoded.get(id(delivery)):
+                _, envelope, message = cached
+                self._current_batch[id(envelope)] = message
             else:
-                envelope = to_envelope(one)
+                envelope = to_envelope(delivery)
             envelopes.append(envelope)
         token = _current.set(self)
         try:
             yield envelopes
         finally:
             _current.reset(token)
-            self._present = {}
+            self._current_batch = {}
 
     def message_of(self, envelope: Envelope) -> Message | None:
-        """Return the message of an envelope of the present batch, if it was read ahead."""
-        return self._present.get(id(envelope))
+        """Return the message of an envelope in the current batch, if it was read ahead."""
+        return self._current_batch.get(id(envelope))
 
     def read(self, decode: Callable[[Envelope], Message]) -> None:
-        """Decode the waiting messages. A redelivered one may have ended the last process, so it waits for its own attempt."""
-        for one in self._waiting():
-            is_small = len(one.body) <= _BODY_BYTES_MAX and not one.properties.get("content_encoding")
-            if is_small and not one.redelivered and id(one) not in self._next:
-                envelope = to_envelope(one)
-                with suppress(Exception):  # its own batch meets the error again, and reports it
-                    self._next[id(one)] = one, envelope, decode(envelope)
+        """Decode the waiting deliveries. Skip redelivered ones, because they may have crashed the previous process."""
+        for delivery in self._peek_next_batch():
+            is_small = len(delivery.body) <= _BODY_BYTES_MAX and not delivery.properties.get("content_encoding")
+            if not is_small or delivery.redelivered or id(delivery) in self._next_batch:
+                continue
+            envelope = to_envelope(delivery)
+            with suppress(Exception):  # The message's own batch gets the same error and reports it.
+                self._next_batch[id(delivery)] = (delivery, envelope, decode(envelope))
 
 
 def current() -> ReadAhead | None:
-    """Return the one of this task's batch, if its consumer reads ahead."""
+    """Return the cache of the batch that this task is processing, or None if its consumer does not read ahead."""
     return _current.get()
 
 
 def decoded(envelope: Envelope) -> Message | None:
     """Return the message of an envelope of this task's batch, if it was read ahead."""
-    ahead = current()
-    return None if ahead is None else ahead.message_of(envelope)
+    cache = current()
+    return None if cache is None else cache.message_of(envelope)
 
 
 def during_commit(decode: Callable[[Envelope], Message], batch_size: int) -> Callable[[], object]:
-    """Return the call that starts the reading, from any thread. Until the commit, it would compete for the interpreter."""
-    ahead, loop = current(), asyncio.get_running_loop()
-    return lambda: ahead is not None and batch_size > 1 and loop.call_soon_threadsafe(ahead.read, decode)
+    """Return a function that starts reading ahead on the event loop. It may be called from any thread.
+
+    Call it as the last step of the transaction. Any earlier, decoding would compete with the handlers for the interpreter.
+    """
+    cache = current()
+    loop = asyncio.get_running_loop()
+
+    def start_reading() -> None:
+        if cache is not None and batch_size > 1:
+            loop.call_soon_threadsafe(cache.read, decode)
+
+    return start_reading

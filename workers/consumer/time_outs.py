@@ -26,5 +26,6 @@ async def process_or_fail(processor: Processor, attempt: Attempt) -> None:
     except StoreTooSlow as error:
         (envelope,) = attempt.envelopes
         failure = StatementTimeout().with_traceback(error.__traceback__)
-        await processor.finish(attempt, after_failure(failure, attempt, processor.clock(), processor.programme.policy))
+        decision = after_failure(failure, attempt, processor.clock(), processor.programme.policy)
+        await processor.store_decision(attempt, decision)
         log.error("message_too_slow", kind=envelope.kind, message_id=envelope.message_id, reason=str(error))
