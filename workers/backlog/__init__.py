@@ -1,1 +1,1 @@
-"""Store pharmacies' reports when they come faster than they are processed, and queue them fairly by sender."""
+"""Store pharmacies' submissions when they arrive faster than they are processed, and queue them fairly by sender."""

@@ -1,4 +1,7 @@
-"""Process the backlog of one queue until the process stops."""
+"""Process the backlog of one queue until the process stops.
+
+The *backlog* is a table of received but unprocessed submissions. A *turn* is a leased batch of one sender's messages from it.
+"""
 
 from __future__ import annotations
 
@@ -12,17 +15,20 @@ from workers.infrastructure.service_loop import Failures, WakeSignal, run_togeth
 
 
 class BacklogWorker(Consumer):
-    """Takes the turns of a queue that another process consumes. Pausing or stopping it takes effect after the turns at hand."""
+    """Processes the backlog of a queue that another process consumes. A pause or stop waits for the current batches."""
 
     def __init__(self, turns: Turns, failures: Failures) -> None:
         super().__init__(turns.queue)
-        self._turns, self._failures, self.has_work = turns, failures, WakeSignal()
-        turns.wake, turns.halted = self.has_work.send, self._halted
+        self._turns = turns
+        self._failures = failures
+        self.has_work = WakeSignal()
+        turns.wake = self.has_work.send
+        turns.halted = self._halted
         self.turns = turns.progress
         self.consuming.set()
 
     async def run(self) -> None:
-        """Implement ``Consumer.run``."""
+        """Process the backlog until stopped."""
         await take_turns(self._turns, self._turns.run_once, self.has_work, self._stopping, self._failures)
 
 
@@ -33,7 +39,7 @@ async def take_turns(
     stopping: asyncio.Event,
     failures: Failures,
 ) -> None:
-    """Take turns until the process stops, and let small ones pass a large one.
+    """Run two loops until the process stops. One processes batches, and the other lets small batches overtake a large one.
 
     Raises:
         StoreUnusable: the database is damaged.

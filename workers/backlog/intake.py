@@ -1,12 +1,16 @@
-"""Decide for each report whether it is processed at once or stored for its sender's turn, and when it counts as received.
+"""Decide whether each pharmacy submission is processed immediately or stored in the backlog, and when it counts as received.
 
-Storing decodes nothing, so a queue is emptied much faster than its files are processed.
+The *backlog* is a table from which messages are later processed fairly by sender. Storing a message there does not decode it, so
+a queue is emptied much faster than its files are processed.
+
+A message that waited in the broker is backdated, so that our delay does not make a pharmacy late. Only the sender's timestamp
+shows how long it waited, so that is checked against the queue's *checkpoint*: the last time at which the queue was found empty.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cache
@@ -25,11 +29,14 @@ from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery
 
 BULK_KINDS: Final = frozenset({*APART[FILES], "dispensation.records_submitted"})
+"""The kinds that carry many records: files and lists."""
 _AT_ONCE_BYTES = 768 * 1024  # A lone file of this size keeps the queue waiting for a fraction of a second.
-_LOOK_SECONDS = 1.0
-_CLOCKS_DIFFER = timedelta(minutes=5)
-_PROMPT = timedelta(seconds=2)  # A timestamp has whole seconds, so a younger one does not show that its message waited.
-_WAIT_BELIEVED = timedelta(days=1)  # in a queue that no worker has found empty yet
+_CACHE_SECONDS = 1.0
+_CLOCK_SKEW_MAX = timedelta(minutes=5)
+_TIMESTAMP_TOLERANCE = timedelta(
+    seconds=2
+)  # A timestamp has whole seconds, so a younger one does not show that its message waited.
+_WAIT_MAX_WITHOUT_CHECKPOINT = timedelta(days=1)
 
 
 @dataclass(slots=True)
@@ -39,115 +46,143 @@ class Reception:
     processor: Processor
     queue: str
     process: Callable[[Sequence[Delivery]], Awaitable[None]]
-    """Processes deliveries at once."""
+    """Processes deliveries immediately."""
     wake: Callable[[], None] = lambda: None
     """Called when messages were stored."""
     bytes_max: int = 2 * GIB
     messages_max: int = 50_000
-    """With so much in the backlog, further messages stay in the broker, whose own limit then turns publishers away."""
+    """The backlog's limits. Beyond them, messages stay in the broker, whose own limit then rejects publishers."""
     read_to: datetime | None = field(default=None, init=False)
-    """When this process last found the queue empty. The store learns that only once a minute."""
-    _arrived_to: dict[str, datetime] = field(default_factory=dict, init=False)
-    _senders: frozenset[str] = field(default=frozenset(), init=False)
-    _senders_known_until: float = field(default=0.0, init=False)
-    _room_known_until: float = field(default=0.0, init=False)
+    """When this process last found the queue empty. The stored checkpoint is updated only once a minute."""
+    _last_arrival_by_sender: dict[str, datetime] = field(default_factory=dict, init=False)
+    _backlog_senders: frozenset[str] = field(default=frozenset(), init=False)
+    _senders_cached_until: float = field(default=0.0, init=False)
+    _room_cached_until: float = field(default=0.0, init=False)
 
     async def receive(self, deliveries: Sequence[Delivery]) -> None:
-        """Process or store each delivery. What follows a stored message of the same sender is stored, too.
+        """Process or store each delivery. Once a sender has a stored message, its later ones are stored too, to keep their order.
 
         Raises:
-            StoreAway: not all messages are committed. Call this again with the same deliveries when the store is back.
+            StoreAway: not all messages are committed. Call this again with the same deliveries when the store is available.
         """
-        envelopes, now = [one.envelope for one in deliveries], self.processor.clock()
-        bulk = [one for one in envelopes if one.kind in BULK_KINDS]
-        is_crowded = len(bulk) > 1 or any(
-            unpacked_size(one.body, one.content_encoding) > _AT_ONCE_BYTES for one in bulk
-        )
-        in_line = set(await self._senders_in_line(is_exact=bool(bulk)))
-        times = await self._times_of_receipt(envelopes, now)
-        arrivals = await self._arrivals(bulk, now)
-        if not (is_crowded or in_line or arrivals or min(times) < now):
+        envelopes = [delivery.envelope for delivery in deliveries]
+        now = self.processor.clock()
+        bulk = [envelope for envelope in envelopes if envelope.kind in BULK_KINDS]
+        is_bulk_slow = _would_block_queue(bulk)
+        backlog_senders = set(await self._load_backlog_senders(is_exact=bool(bulk)))
+        receipt_times = await self._compute_receipt_times(envelopes, now)
+        arrival_times = await self._compute_arrival_times(bulk, now)
+        has_backdated = bool(arrival_times) or min(receipt_times) < now
+        if not (is_bulk_slow or backlog_senders or has_backdated):  # This is the usual case.
             await self.process(deliveries)
             return
-        await self.processor.learn_senders(envelopes)
-        at_once, stored = list[Delivery](), list[Arrival]()
-        for delivery, envelope, received_at in zip(deliveries, envelopes, times, strict=True):
-            has_waited = received_at < now or envelope.key in arrivals
-            waits = envelope.sender in in_line or has_waited or (is_crowded and envelope.kind in BULK_KINDS)
-            if waits and self._may_be_stored(envelope):
-                in_line.add(envelope.sender)
-                stored.append(Arrival(envelope, received_at))
+
+        await self.processor.learn_senders(envelopes)  # Only the messages of authorized senders are stored.
+        slow_kinds = BULK_KINDS if is_bulk_slow else ()
+        to_process: list[Delivery] = []
+        to_store: list[Arrival] = []
+        for delivery, envelope, received_at in zip(deliveries, envelopes, receipt_times, strict=True):
+            is_backdated = received_at < now or envelope.key in arrival_times
+            belongs_in_backlog = envelope.sender in backlog_senders or is_backdated or envelope.kind in slow_kinds
+            if belongs_in_backlog and self._may_be_stored(envelope):
+                backlog_senders.add(envelope.sender)
+                to_store.append(Arrival(envelope, received_at))
             else:
-                at_once.append(delivery)
-        if at_once:
-            await self.process(at_once)
-        if stored:
-            self._senders = frozenset(in_line)
-            await self.processor.write_noted(
-                lambda tx: backlog.put_all(tx, self.queue, stored, now=self.processor.clock(), arrived_at=arrivals)
-            )
-            self.wake()
+                to_process.append(delivery)
+        if to_process:
+            await self.process(to_process)
+        if to_store:
+            self._backlog_senders = frozenset(backlog_senders)
+            await self._store_in_backlog(to_store, arrival_times)
+
+    async def _store_in_backlog(self, messages: Sequence[Arrival], arrival_times: Mapping[Key, datetime]) -> None:
+        await self.processor.write_noted(
+            lambda tx: backlog.put_all(tx, self.queue, messages, now=self.processor.clock(), arrived_at=arrival_times)
+        )
+        self.wake()
 
     @property
     def has_several_senders(self) -> bool:
         """Return whether the backlog had more than one sender when the last batch was received."""
-        return len(self._senders) > 1
+        return len(self._backlog_senders) > 1
 
     async def is_full(self) -> bool:
-        """Tell whether the backlog has reached a limit. A backlog with room is counted once a second."""
-        if not self._senders or time.monotonic() < self._room_known_until:
+        """Return whether the backlog has reached a limit. While it has room, it is measured only once a second."""
+        if not self._backlog_senders or time.monotonic() < self._room_cached_until:
             return False
-        waiting = [one for one in await self.processor.store.read(unprocessed.senders) if one.queue == self.queue]
-        messages, size = sum(one.count for one in waiting), sum(one.body_bytes for one in waiting)
-        if messages >= self.messages_max or size >= self.bytes_max:
+        totals_by_sender = await self.processor.store.read(unprocessed.senders)
+        queue_totals = [totals for totals in totals_by_sender if totals.queue == self.queue]
+        message_count = sum(totals.count for totals in queue_totals)
+        byte_count = sum(totals.body_bytes for totals in queue_totals)
+        if message_count >= self.messages_max or byte_count >= self.bytes_max:
             return True
-        self._room_known_until = time.monotonic() + _LOOK_SECONDS
+        self._room_cached_until = time.monotonic() + _CACHE_SECONDS
         return False
 
-    async def _senders_in_line(self, *, is_exact: bool) -> frozenset[str]:
-        """Return the senders with stored messages. While there are none, single records ask only once a second."""
-        if is_exact or self._senders or time.monotonic() >= self._senders_known_until:
-            heads = await self.processor.store.read(lambda tx: backlog.heads(tx, self.queue))
-            self._senders = frozenset(one.sender for one in heads)
-            self._senders_known_until = time.monotonic() + _LOOK_SECONDS
-        return self._senders
+    async def _load_backlog_senders(self, *, is_exact: bool) -> frozenset[str]:
+        """Return the senders that have stored messages. An empty result is cached for a second, unless ``is_exact`` is set."""
+        if is_exact or self._backlog_senders or time.monotonic() >= self._senders_cached_until:
+            first_messages = await self.processor.store.read(lambda tx: backlog.heads(tx, self.queue))
+            self._backlog_senders = frozenset(first_message.sender for first_message in first_messages)
+            self._senders_cached_until = time.monotonic() + _CACHE_SECONDS
+        return self._backlog_senders
 
-    async def _times_of_receipt(self, envelopes: Sequence[Envelope], now: datetime) -> list[datetime]:
-        """Return ``now`` for each message, unless it has waited in the broker since an earlier day (rule 40).
+    async def _compute_receipt_times(self, envelopes: Sequence[Envelope], now: datetime) -> list[datetime]:
+        """Return when each message counts as received, for reporting deadlines (rule 40).
 
-        Only its timestamp says so, and the sender writes that. So it is believed only if the queue has not been empty since.
+        That is ``now``, unless the message has waited in the broker since an earlier day. Its timestamp is trusted only if the
+        queue has not been empty since then.
         """
         policy = self.processor.programme.policy
         midnight = policy.day_begins(policy.local_date(now))
-        sent = [one.sent_at if one.sent_at is not None and one.sent_at < midnight else now for one in envelopes]
-        read_to = now if min(sent) == now else (await self.processor.store.read(unprocessed.marks)).get(self.queue, now)
-        if read_to >= midnight:
-            return [now] * len(sent)
-        return [max(one, read_to) if one >= read_to - _CLOCKS_DIFFER else now for one in sent]
+        claimed_times = [
+            envelope.sent_at if envelope.sent_at is not None and envelope.sent_at < midnight else now
+            for envelope in envelopes
+        ]
+        if min(claimed_times) == now:
+            return [now] * len(envelopes)
+        checkpoints = await self.processor.store.read(unprocessed.marks)
+        last_empty_at = checkpoints.get(self.queue, now)
+        if last_empty_at >= midnight:
+            return [now] * len(envelopes)
+        earliest_plausible = last_empty_at - _CLOCK_SKEW_MAX
+        return [max(sent_at, last_empty_at) if sent_at >= earliest_plausible else now for sent_at in claimed_times]
 
-    async def _arrivals(self, bulk: Sequence[Envelope], now: datetime) -> dict[Key, datetime]:
-        """Return when those files and lists reached the broker that have waited there. That caps their time (rule 49).
+    async def _compute_arrival_times(self, bulk: Sequence[Envelope], now: datetime) -> dict[Key, datetime]:
+        """Return when each file or list reached the broker, for those that have waited there.
 
-        The timestamp says so, unless the queue was empty later, or an earlier message of the same sender arrived later.
+        This time caps the time by which versions of a record are ordered (rule 49). It is the message's timestamp, unless the
+        queue was empty later than that, or an earlier message of the same sender arrived later.
         """
-        sent = {one.key: one.sent_at for one in bulk if one.sent_at is not None and one.sent_at < now - _PROMPT}
-        marks = await self.processor.store.read(unprocessed.marks) if sent else {}
-        empty_at = [at for at in (marks.get(self.queue), self.read_to) if at is not None and at <= now]
-        read_to = max(empty_at, default=now - _WAIT_BELIEVED)
-        arrivals = {}
+        sent_times = {
+            envelope.key: envelope.sent_at
+            for envelope in bulk
+            if envelope.sent_at is not None and envelope.sent_at < now - _TIMESTAMP_TOLERANCE
+        }
+        checkpoints = await self.processor.store.read(unprocessed.marks) if sent_times else {}
+        last_empty_at = self._choose_checkpoint(checkpoints.get(self.queue), now)
+        arrival_times = {}
         for envelope in bulk:
-            sent_at, previous = sent.get(envelope.key, now), self._arrived_to.get(envelope.sender)
-            arrived_at = sent_at if sent_at >= read_to - _PROMPT else now
-            if previous is not None and previous <= now:
-                arrived_at = max(arrived_at, previous)
-            self._arrived_to[envelope.sender] = arrived_at
+            sent_at = sent_times.get(envelope.key, now)
+            arrived_at = sent_at if sent_at >= last_empty_at - _TIMESTAMP_TOLERANCE else now
+            previous_arrival = self._last_arrival_by_sender.get(envelope.sender)
+            if previous_arrival is not None and previous_arrival <= now:
+                arrived_at = max(arrived_at, previous_arrival)
+            self._last_arrival_by_sender[envelope.sender] = arrived_at
             if arrived_at < now:
-                arrivals[envelope.key] = arrived_at
-        return arrivals
+                arrival_times[envelope.key] = arrived_at
+        return arrival_times
+
+    def _choose_checkpoint(self, stored: datetime | None, now: datetime) -> datetime:
+        """Return the later of the stored checkpoint and this process's own. One in the future is ignored."""
+        candidates = [empty_at for empty_at in (stored, self.read_to) if empty_at is not None and empty_at <= now]
+        return max(candidates, default=now - _WAIT_MAX_WITHOUT_CHECKPOINT)
 
     def _may_be_stored(self, envelope: Envelope) -> bool:
-        """Tell whether the body may rest in the store. Any other message is refused or answered quickly."""
-        if envelope.kind not in _reports() or envelope.whole is not None or envelope.sealed_with:
+        """Return whether the body may be kept in the backlog. Any other message is refused or answered quickly."""
+        is_truncated = envelope.whole is not None  # The body was too large, and only its beginning was kept.
+        is_encrypted = bool(envelope.sealed_with)
+        if envelope.kind not in _list_storable_kinds() or is_truncated or is_encrypted:
             return False
         try:
             self.processor.programme.publishers.check(envelope)
@@ -156,9 +191,16 @@ class Reception:
         return True
 
 
+def _would_block_queue(bulk: Sequence[Envelope]) -> bool:
+    """Return whether these files and lists are too many or too large to be processed immediately."""
+    if len(bulk) > 1:
+        return True
+    return any(unpacked_size(envelope.body, envelope.content_encoding) > _AT_ONCE_BYTES for envelope in bulk)
+
+
 @cache
-def _reports() -> frozenset[str]:
-    """Return the kinds that pharmacies report with. Questions and secrets never wait in the backlog (rules 38, 111)."""
+def _list_storable_kinds() -> frozenset[str]:
+    """Return the kinds of pharmacy submissions. Queries and messages with secrets never wait in the backlog (rules 38, 111)."""
     return frozenset(
         kind
         for kind, model in kinds().items()

@@ -1,4 +1,8 @@
-"""Consume a queue of pharmacies' reports: empty it into the backlog, and process the backlog beside that."""
+"""Consume a queue of pharmacy submissions: empty it into the backlog, and process the backlog concurrently.
+
+The *backlog* is a table of received but unprocessed messages. A *turn* is a leased batch of one sender's messages from it. The
+queue's *checkpoint* is the last time at which it was found empty. Everything that arrived before then is processed or stored.
+"""
 
 from __future__ import annotations
 
@@ -26,24 +30,32 @@ from workers.consumer.read_ahead import ReadAhead
 from workers.infrastructure.service_loop import Failures, WakeSignal, run_together, run_until_stopped, wait_for_any
 
 _LOOK_SECONDS = 1.0
-_GIVE_WAY_SECONDS, _GIVE_WAY_STEP_SECONDS = 1.0, 0.01
-"""How long a turn waits at most for the queue of files to be emptied, and how often it looks."""
+"""The polling interval for the queue's depth and for room in the backlog."""
+_GIVE_WAY_SECONDS = 1.0
+"""How long the backlog's next batch waits at most for the queue of files to be emptied."""
+_GIVE_WAY_STEP_SECONDS = 0.01
 _GIVE_WAY_ALONE_SECONDS = 5.0
 """The same while the backlog has one sender, who then delays only itself."""
 _HELP_AFTER_SECONDS = 60.0
-"""A reader that leaves the queue filled for so long may hang. Then other workers join it, at the cost of the order."""
-_MARK_EVERY = timedelta(minutes=1)
+"""A reader that has not emptied the queue for this long may be hung. Other workers then join it, at the cost of ordering."""
+_CHECKPOINT_INTERVAL = timedelta(minutes=1)
 
 
-class _AnotherReads(Exception):
+class _RedundantReader(Exception):
     """Ends this worker's reading, because one reader is enough."""
 
 
 class ReportConsumer(QueueConsumer):
-    """A consumer whose senders take turns. Pausing or stopping it also halts the backlog, after the turns at hand.
+    """Consumes a queue with fair queuing by sender. A pause or stop also halts the backlog, after the current batches.
 
-    With ``reads_alone``, it stands by while another worker reads the queue: RabbitMQ deals messages out to all consumers, which
-    would lose their order. Every worker processes the backlog: here, or without ``turns`` in a ``BacklogWorker``.
+    Args:
+        amqp_url: the address of the broker.
+        settings: the queue and its limits.
+        reception: processes each delivery immediately, or stores it in the backlog.
+        turns: processes the backlog. If None, a ``BacklogWorker`` does that instead.
+        failures: stores failures for operators.
+        reads_alone: stand by while another worker reads the queue. RabbitMQ distributes messages among all consumers, which would
+            lose their order.
     """
 
     def __init__(
@@ -57,20 +69,21 @@ class ReportConsumer(QueueConsumer):
         reads_alone: bool,
     ) -> None:
         super().__init__(amqp_url, settings, self._receive, failures)
-        self._reception, self._turns, self._reads_alone = reception, turns, reads_alone
+        self._reception = reception
+        self._turns = turns
+        self._reads_alone = reads_alone
         self._has_work = WakeSignal()
         if turns is not None:
             reception.wake = turns.wake = self._has_work.send
             turns.halted = self._halted
             self.turns = turns.progress
         self._buffer: DeliveryBuffer | None = None
-        self._ahead = ReadAhead(self._next_batch)
+        self._read_ahead = ReadAhead(self._peek_next_batch)
         self._waits_for_room = False
-        self._read_to: datetime | None = None
-        """Everything that reached the queue before this moment is processed or stored."""
-        self._marked_at: datetime | None = None
-        self._is_held = False
-        self._paused_line = PublishingChannel(amqp_url, name=f"pmp paused {settings.queue}", confirms=False)
+        self._checkpoint: datetime | None = None
+        self._stored_checkpoint: datetime | None = None
+        self._has_paused_messages = False
+        self._paused_channel = PublishingChannel(amqp_url, name=f"pmp paused {settings.queue}", confirms=False)
 
     async def run(self) -> None:
         """Consume and process until stopped.
@@ -78,66 +91,80 @@ class ReportConsumer(QueueConsumer):
         Raises:
             StoreUnusable: the database is damaged.
         """
-        parts = [
+        loops = [
             super().run(),
-            run_until_stopped(f"mark of {self.queue}", self._mark, stopping=self._stopping, failures=self._failures),
+            run_until_stopped(
+                f"mark of {self.queue}", self._store_checkpoint, stopping=self._stopping, failures=self._failures
+            ),
         ]
         if (turns := self._turns) is not None:
-            parts.append(
+            loops.append(
                 take_turns(turns, partial(self._take_turn, turns), self._has_work, self._stopping, self._failures)
             )
         try:
-            await run_together(*parts)
+            await run_together(*loops)
         finally:
-            await self._paused_line.close()
+            await self._paused_channel.close()
 
-    async def _mark(self) -> int:
-        """Store up to when the queue has been read: once a minute, and at once on a new day. Return 0 for the service loop."""
-        if await self._holds_messages():
+    async def _store_checkpoint(self) -> int:
+        """Store the checkpoint once a minute, and immediately on a new day. Return 0, so that the service loop sleeps."""
+        if await self._check_paused_queue():
             return 0
-        read_to, marked_at, processor = self._read_to, self._marked_at, self._reception.processor
-        day_of = processor.programme.policy.local_date
-        if read_to is not None and (
-            marked_at is None or abs(read_to - marked_at) >= _MARK_EVERY or day_of(read_to) != day_of(marked_at)
-        ):
-            await processor.store.write(lambda tx: unprocessed.mark(tx, self.queue, read_to))
-            self._marked_at = read_to
+        checkpoint = self._checkpoint
+        if checkpoint is not None and self._is_worth_storing(checkpoint):
+            await self._reception.processor.store.write(lambda tx: unprocessed.mark(tx, self.queue, checkpoint))
+            self._stored_checkpoint = checkpoint
         return 0
 
-    async def _holds_messages(self) -> bool:
-        """Look into a paused queue. If messages wait, store that for the histories. If not, it counts as read."""
-        processor, was_held = self._reception.processor, self._is_held
+    def _is_worth_storing(self, checkpoint: datetime) -> bool:
+        stored = self._stored_checkpoint
+        if stored is None or abs(checkpoint - stored) >= _CHECKPOINT_INTERVAL:
+            return True
+        policy = self._reception.processor.programme.policy
+        return policy.local_date(checkpoint) != policy.local_date(stored)
+
+    async def _check_paused_queue(self) -> bool:
+        """Return whether the queue is paused and has messages.
+
+        If so, store that fact, so that patient reports can warn that they are incomplete. If a paused queue is empty, advance the
+        checkpoint.
+        """
+        processor = self._reception.processor
         if not self.is_paused:
-            self._is_held = False
-            await self._paused_line.close()
+            self._has_paused_messages = False
+            await self._paused_channel.close()
             return False
-        looked_at = processor.clock()
+        checked_at = processor.clock()
         try:
             with as_broker_away():
-                messages, _ = await self._look(await self._paused_line.open())
+                message_count, _ = await self._query_counts(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
             raise BrokerAway(f"RabbitMQ does not tell what waits in {self.queue}: {type(error).__name__}.") from error
-        if not messages:
-            self._read_to = looked_at
-        elif not was_held:
-            await processor.store.write(lambda tx: unprocessed.hold(tx, self.queue, looked_at))
-            self._marked_at = None  # So the next mark, which ends the hold, comes at once.
-        self._is_held = messages > 0
-        return self._is_held
+        if not message_count:
+            self._checkpoint = checked_at
+        elif not self._has_paused_messages:
+            await processor.store.write(lambda tx: unprocessed.hold(tx, self.queue, checked_at))
+            self._stored_checkpoint = None  # The next checkpoint ends the hold, so it must be stored without delay.
+        self._has_paused_messages = message_count > 0
+        return self._has_paused_messages
 
     async def _take_turn(self, turns: Turns) -> int:
-        """Let the queue be emptied first: another sender's file may be at its end, and parsing would slow down the reading."""
-        began = time.monotonic()
+        """Process the backlog's next batch, but let the queue be emptied first.
+
+        Another sender's file may be at the end of the queue, and parsing would slow down the reading.
+        """
+        started = time.monotonic()
         while self._is_storing_files():
-            most = _GIVE_WAY_SECONDS if self._reception.has_several_senders else _GIVE_WAY_ALONE_SECONDS
-            if time.monotonic() - began >= most:
+            wait_seconds_max = _GIVE_WAY_SECONDS if self._reception.has_several_senders else _GIVE_WAY_ALONE_SECONDS
+            if time.monotonic() - started >= wait_seconds_max:
                 break
             await asyncio.sleep(_GIVE_WAY_STEP_SECONDS)
         return await turns.run_once()
 
     def _is_storing_files(self) -> bool:
         buffer = self._buffer
-        return self._reads_alone and not self._waits_for_room and buffer is not None and buffer.released < buffer.taken
+        has_unacknowledged = buffer is not None and buffer.released < buffer.taken
+        return self._reads_alone and not self._waits_for_room and has_unacknowledged
 
     async def _receive(self, batch: Sequence[Delivered]) -> None:
         while not self._halted.is_set() and await self._reception.is_full():
@@ -145,10 +172,12 @@ class ReportConsumer(QueueConsumer):
             self.deliveries.wait("The backlog is full.")
             await wait_for_any(self._halted, seconds=_LOOK_SECONDS)
         self._waits_for_room = False
-        with self._ahead.batch(batch) as envelopes:
-            await self._reception.receive(list(map(Delivery, envelopes, (one.redelivered for one in batch))))
+        with self._read_ahead.batch(batch) as envelopes:
+            redelivered_flags = (delivered.redelivered for delivered in batch)
+            deliveries = list(map(Delivery, envelopes, redelivered_flags))
+            await self._reception.receive(deliveries)
 
-    def _next_batch(self) -> Sequence[Delivered]:
+    def _peek_next_batch(self) -> Sequence[Delivered]:
         return () if self._buffer is None else self._buffer.peek(self._settings.batch_max)
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
@@ -159,7 +188,7 @@ class ReportConsumer(QueueConsumer):
         try:
             if not self._halted.is_set():
                 await super()._consume(connection, buffer)
-        except _AnotherReads:
+        except _RedundantReader:
             return
         finally:
             self._buffer = None
@@ -168,49 +197,52 @@ class ReportConsumer(QueueConsumer):
         """Return when nobody reads the queue, when its reader needs help, or when this consumer is halted."""
         empty_at = time.monotonic()
         while not self._halted.is_set():
-            messages, consumers = await self._look(channel)
-            empty_at = empty_at if messages else time.monotonic()
-            if not consumers or time.monotonic() - empty_at > _HELP_AFTER_SECONDS:
+            message_count, consumer_count = await self._query_counts(channel)
+            if not message_count:
+                empty_at = time.monotonic()
+            if not consumer_count or time.monotonic() - empty_at > _HELP_AFTER_SECONDS:
                 self.other_readers = 0
                 return
-            self.other_readers = consumers
+            self.other_readers = consumer_count
             self.deliveries.advance()
             self.consuming.set()
-            await wait_for_any(self._halted, seconds=_uneven(_LOOK_SECONDS))
+            await wait_for_any(self._halted, seconds=_add_jitter(_LOOK_SECONDS))
 
     async def _watch(self, connection: AbstractConnection) -> None:
-        await run_together(super()._watch(connection), self._follow(connection))
+        await run_together(super()._watch(connection), self._track_checkpoint(connection))
 
-    async def _follow(self, connection: AbstractConnection) -> None:
-        """Note each moment at which the queue was empty, as soon as the deliveries before it are acknowledged.
+    async def _track_checkpoint(self, connection: AbstractConnection) -> None:
+        """Advance the checkpoint each time the queue is found empty, once the deliveries before that time are acknowledged.
 
         Raises:
-            _AnotherReads: the queue has two readers and nothing for them to do.
+            _RedundantReader: the queue has two readers and nothing for them to do.
         """
         buffer = self._buffer
         assert buffer is not None
         channel = await connection.channel(publisher_confirms=False)  # It ends with the connection.
         while not self._stopping.is_set():
-            looked_at = self._reception.processor.clock()
-            messages, consumers = await self._look(channel)
+            checked_at = self._reception.processor.clock()
+            message_count, consumer_count = await self._query_counts(channel)
             # In Python 3.11, a reply that arrives with a cancellation swallows it.
-            if (task := asyncio.current_task()) is not None and task.cancelling():
+            task = asyncio.current_task()
+            if task is not None and task.cancelling():
                 raise asyncio.CancelledError
-            if not messages and consumers > 1 and self._reads_alone and buffer.taken == buffer.released:
-                raise _AnotherReads
-            await asyncio.sleep(_uneven(_LOOK_SECONDS))  # The last deliveries may still be on their way.
-            if not messages:
-                taken = buffer.taken
-                while buffer.released < taken:  # noqa: ASYNC110 - a signal would cost every batch something
+            is_idle = not message_count and buffer.taken == buffer.released  # Every delivery is acknowledged.
+            if is_idle and consumer_count > 1 and self._reads_alone:
+                raise _RedundantReader
+            await asyncio.sleep(_add_jitter(_LOOK_SECONDS))  # The last deliveries may still be on their way.
+            if not message_count:
+                delivered_count = buffer.taken
+                while buffer.released < delivered_count:  # noqa: ASYNC110 - a signal would cost every batch something
                     await asyncio.sleep(_LOOK_SECONDS)
-                self._read_to = self._reception.read_to = looked_at
+                self._checkpoint = self._reception.read_to = checked_at
 
-    async def _look(self, channel: AbstractChannel) -> tuple[int, int]:
-        """Return how many messages no consumer holds, and the number of consumers."""
+    async def _query_counts(self, channel: AbstractChannel) -> tuple[int, int]:
+        """Return the number of ready (undelivered) messages and the number of consumers."""
         queue = await channel.declare_queue(self.queue, passive=True, timeout=self._settings.watch_seconds)
         return queue.declaration_result.message_count or 0, queue.declaration_result.consumer_count or 0
 
 
-def _uneven(seconds: float) -> float:
-    """Return about so many seconds. Two workers that looked in step would join and leave together."""
+def _add_jitter(seconds: float) -> float:
+    """Return a random duration near this one. Two workers that polled in lockstep would join and leave together."""
     return seconds * random.uniform(0.5, 1.5)  # noqa: S311 - no secret

@@ -1,4 +1,8 @@
-"""Process the backlog of one queue: each sender's messages in their order, and the senders in turns."""
+"""Process the backlog of one queue: each sender's messages in order, and the senders round-robin.
+
+The *backlog* is a table of received but unprocessed messages. A *turn* is a leased batch of one sender's oldest messages: either
+one large file, or as many messages as fit into ``TURN_BYTES``. ``StoreAway`` means that the database is temporarily unavailable.
+"""
 
 from __future__ import annotations
 
@@ -26,17 +30,19 @@ from workers.infrastructure.retry import retrying
 log = structlog.get_logger("pmp.turns")
 
 LEASE_SECONDS: Final = 20.0
-"""So long a sender waits after its worker has died. A live worker renews the lease, however long the file takes."""
-_RENEWALS_A_LEASE = 4
+"""The lease's duration. After a crash, the sender's backlog waits this long. A live worker renews the lease until it is done."""
+_RENEWALS_PER_LEASE = 4
 
 
 @dataclass(slots=True)
 class Turns:
-    """Leases and processes turns. A process holds one large file at a time, and small turns of other senders pass it."""
+    """Leases and processes turns. A process holds one large file at a time, and other senders' small turns can overtake it."""
 
     quarantine: Quarantine
+    """Processes the messages of a turn."""
     queue: str
     messages_max: int
+    """The maximum number of messages in a turn."""
     lease_seconds: float = LEASE_SECONDS
     wake: Callable[[], None] = lambda: None
     """Called when a large turn begins."""
@@ -45,8 +51,10 @@ class Turns:
     large_job: AbstractAsyncContextManager[None] = field(default_factory=nullcontext, kw_only=True)
     """Entered for a large turn, before its time limit begins."""
     progress: Progress = field(default_factory=Progress, init=False)
-    _may_be_passed: bool = field(default=False, init=False)
+    _may_be_overtaken: bool = field(default=False, init=False)
+    """Whether a large turn is running, beside which small ones may run."""
     _was_busy: bool = field(default=False, init=False)
+    """Whether the last call processed a turn. If so, the next call tries to lease one without checking first."""
 
     async def run_once(self) -> int:
         """Process the turn of the sender who was served longest ago. Return the number of its messages.
@@ -54,25 +62,29 @@ class Turns:
         Raises:
             StoreAway: no turn could be leased, or the queue was halted during an outage.
         """
-        was_busy, self._was_busy = self._was_busy, False
-        if self.halted.is_set() or not (was_busy or await self._has_turn()):
+        was_busy = self._was_busy
+        self._was_busy = False
+        if self.halted.is_set():
             return 0
-        if (turn := await self._lease()) is None:
+        if not was_busy and not await self._has_turn():
             return 0
-        # Nothing runs beside a message that may have ended the last process.
-        self._may_be_passed = turn.unpacked_bytes > TURN_BYTES and turn.attempts == 1
-        if self._may_be_passed:
+        turn = await self._lease()
+        if turn is None:
+            return 0
+        # Nothing runs beside a message that may have crashed the previous process.
+        self._may_be_overtaken = turn.unpacked_bytes > TURN_BYTES and turn.attempts == 1
+        if self._may_be_overtaken:
             self.wake()
         try:
             await self._hold_and_process(turn)
         finally:
-            self._may_be_passed = False
+            self._may_be_overtaken = False
         self._was_busy = True
         return len(turn.messages)
 
     async def pass_once(self) -> int:
         """Process a small turn while ``run_once`` works on a large one. Return the number of its messages."""
-        if not self._may_be_passed or not await self._has_turn(only_small=True):
+        if not self._may_be_overtaken or not await self._has_turn(only_small=True):
             return 0
         if (turn := await self._lease(only_small=True)) is None:
             return 0
@@ -80,18 +92,24 @@ class Turns:
         return len(turn.messages)
 
     async def _has_turn(self, *, only_small: bool = False) -> bool:
-        """Look without the write lock, because mostly nothing waits."""
-        return bool(await self.quarantine.processor.store.read(partial(self._free_senders, only_small=only_small)))
+        """Check for work without taking the write lock, because the backlog is usually empty."""
+        return bool(
+            await self.quarantine.processor.store.read(partial(self._list_unleased_senders, only_small=only_small))
+        )
 
-    async def _free_senders(self, tx: Transaction, *, only_small: bool) -> list[str]:
-        now, heads = self.quarantine.processor.clock(), await backlog.heads(tx, self.queue)
-        return [one.sender for one in heads if one.is_free(now) and (not only_small or _is_small(one))]
+    async def _list_unleased_senders(self, tx: Transaction, *, only_small: bool) -> list[str]:
+        """Return the senders that no process is working on. The one who was served longest ago comes first."""
+        now = self.quarantine.processor.clock()
+        heads = await backlog.heads(tx, self.queue)  # A head is a sender's oldest message.
+        if only_small:
+            heads = [head for head in heads if _is_small(head)]
+        return [head.sender for head in heads if head.is_free(now)]
 
     async def _lease(self, *, only_small: bool = False) -> Turn | None:
         processor = self.quarantine.processor
 
-        async def unit(tx: Transaction) -> Turn | None:
-            for sender in await self._free_senders(tx, only_small=only_small):
+        async def lease_first_available(tx: Transaction) -> Turn | None:
+            for sender in await self._list_unleased_senders(tx, only_small=only_small):
                 turn = await backlog.lease(
                     tx,
                     self.queue,
@@ -105,17 +123,18 @@ class Turns:
                     return turn
             return None
 
-        return None if self.halted.is_set() else await processor.store.write(unit)
+        return None if self.halted.is_set() else await processor.store.write(lease_first_available)
 
     def _lease_ends_at(self) -> datetime:
         return self.quarantine.processor.clock() + timedelta(seconds=self.lease_seconds)
 
     async def _hold_and_process(self, turn: Turn) -> None:
-        """Keep the lease until the turn is done, and give it back at a stop. So neither that nor an outage costs an attempt."""
+        """Process a turn while renewing its lease. A shutdown gives it back, so neither that nor an outage costs an attempt."""
         stop = stop_when_event_set(cast("threading.Event", self.halted))
         renewing = asyncio.create_task(self._renew(turn))
+        is_large = turn.unpacked_bytes > TURN_BYTES
         try:
-            async with self.large_job if turn.unpacked_bytes > TURN_BYTES else nullcontext():
+            async with self.large_job if is_large else nullcontext():
                 # Setting up the retries takes time, and keeps the bodies in memory for longer.
                 with suppress(StoreAway):
                     await self._process(turn)
@@ -132,13 +151,13 @@ class Turns:
 
     async def _renew(self, turn: Turn) -> None:
         while True:
-            await asyncio.sleep(self.lease_seconds / _RENEWALS_A_LEASE)
+            await asyncio.sleep(self.lease_seconds / _RENEWALS_PER_LEASE)
             with suppress(StoreAway):
                 await self.quarantine.processor.store.write(lambda tx: backlog.renew(tx, turn, self._lease_ends_at()))
 
     async def _process(self, turn: Turn) -> None:
         messages = list(turn.messages.values())
-        envelopes = [one.envelope for one in messages]
+        envelopes = [message.envelope for message in messages]
         await self.quarantine.run(Attempt(envelopes, messages[0].received_at, turn.attempts, turn=turn))
 
     def _log_outage(self, state: RetryCallState) -> None:
@@ -148,4 +167,5 @@ class Turns:
 
 
 def _is_small(head: Head) -> bool:
+    """Return whether the message is small and has never been tried, so that it may run beside a large one."""
     return head.unpacked_bytes <= TURN_BYTES and not head.attempts

@@ -1,4 +1,7 @@
-"""Write the answer to a message as JSON. The sender gets it if it has set ``reply_to``."""
+"""Serialize the reply to a message as JSON. The sender gets it if it has set ``reply_to``.
+
+``Envelope.own_id`` is the message id as the sender wrote it. A *fault* is a validation error in one field.
+"""
 
 from __future__ import annotations
 
@@ -14,26 +17,38 @@ from workers.consumer.attempt import Wait
 
 
 def accepted(envelope: Envelope, outcome: Done) -> str:
-    """Return the same text as ``Answer.model_dump_json``, but faster, because nearly every message gets this answer."""
+    """Return the reply to an accepted message.
+
+    Nearly every message gets this reply, so it skips the ``Answer`` model. The text is the same as the model's.
+    """
     reason = {"code": outcome.code, "text": outcome.text} if outcome.code else {}
-    answer = {"status": outcome.status, "message_id": envelope.own_id, "kind": envelope.kind, **reason, "faults": ()}
-    return to_json(answer if outcome.result is None else answer | {"result": outcome.result}).decode()
+    reply = {"status": outcome.status, "message_id": envelope.own_id, "kind": envelope.kind, **reason, "faults": ()}
+    return to_json(reply if outcome.result is None else reply | {"result": outcome.result}).decode()
 
 
 def rejected(envelope: Envelope, status: Literal["refused", "failed"], why: Refuse | Reason) -> str:
-    """Return the answer that names the reason, and the fields at fault."""
+    """Return the reply to a refused or failed message, with the reason and the invalid fields."""
     answer = Answer(
-        status=status, message_id=envelope.own_id, kind=envelope.kind, code=why.code, text=why.text, field=why.field,
+        status=status,
+        message_id=envelope.own_id,
+        kind=envelope.kind,
+        code=why.code,
+        text=why.text,
+        field=why.field,
         faults=tuple(AnsweredField(field=fault.field, code=fault.code, text=fault.text) for fault in why.faults),
         result=why.result if isinstance(why, Refuse) else None,
-    )  # fmt: skip
+    )
     return answer.model_dump_json(exclude_none=True)
 
 
 def waiting(envelope: Envelope, wait: Wait) -> str:
-    """Return the interim answer. The final one follows."""
+    """Return the interim reply to a deferred message. The final reply follows later."""
     answer = Answer(
-        status="waiting", message_id=envelope.own_id, kind=envelope.kind, code=wait.code, text=wait.text,
+        status="waiting",
+        message_id=envelope.own_id,
+        kind=envelope.kind,
+        code=wait.code,
+        text=wait.text,
         until=wait.gives_up_at,
-    )  # fmt: skip
+    )
     return answer.model_dump_json(exclude_none=True)

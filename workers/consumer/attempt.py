@@ -1,4 +1,8 @@
-"""One try to handle messages, and the decision about a message that failed or must wait."""
+"""An attempt to process messages, and the decision about a message that failed or must wait.
+
+A *deferred* message waits in the store, for a retry or for a *prerequisite* (something that must exist first, such as a
+pharmacy's registration). A *dead letter* is a message that we have given up on. It is stored so that an operator can replay it.
+"""
 
 from __future__ import annotations
 
@@ -21,51 +25,57 @@ from workers.consumer.sources import BacklogTurn, DeferredRow, Redelivery, Sourc
 from workers.infrastructure.logs import place_of
 
 SERVICE_AWAY = (Transient, StoreUnusable)
-"""Errors that no message caused. A service is away, or the database is damaged."""
+"""Errors that no message caused: a service is unavailable, or the database is damaged."""
 
 LOST_ATTEMPTS_MAX = 3
-"""A message is a dead letter after the process has ended during so many of its attempts. This is less than the broker's delivery
-limit of 10, so the sender gets our answer."""
+"""A message becomes a dead letter after the process has crashed during this many of its attempts. This is less than the broker's
+delivery limit of 10, so the sender gets our reply."""
+
+_RETRY_BACKOFF_FACTOR = 4
+_DEFER_DELAY_SECONDS_MAX = 6 * 3600
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One try to handle messages. New messages share an attempt. A redelivered or deferred message has its own."""
+    """One try at processing messages. New messages share an attempt, and a redelivered or deferred message has its own."""
 
     envelopes: Sequence[Envelope]
     received_at: datetime
     """When the messages first arrived. Deadlines count from it."""
     number: int = 1
-    """How many attempts the message had, with this one."""
+    """How many attempts the message has had, including this one."""
     is_counted: bool = False
-    """Whether the number is stored. It is deleted with the outcome."""
+    """Whether ``number`` is stored, as it is for a redelivery. The counter is deleted when the outcome is written."""
     deferred: Deferred | None = None
-    """The message as it waited in the store."""
+    """The stored row, if this is a deferred message."""
     turn: Turn | None = None
-    """The messages as they waited in the backlog."""
+    """The leased batch, if the messages come from one sender's backlog."""
     source: Source = field(init=False, compare=False, repr=False)
+    """Where the messages come from. It is derived from the three fields above."""
 
     def __post_init__(self) -> None:
         if self.deferred is not None:
             source: Source = DeferredRow(self.deferred)
         elif self.turn is not None:
             source = BacklogTurn(self.turn)
+        elif self.is_counted:
+            source = Redelivery(lost_attempts=self.number - 1)
         else:
-            source = Redelivery(lost_attempts=self.number - 1) if self.is_counted else Source()
+            source = Source()  # The base class stands for a first delivery.
         object.__setattr__(self, "source", source)
 
     def received_at_of(self, envelope: Envelope) -> datetime:
-        """Return when one of the messages first arrived. Those of a turn arrived on one day, but not together."""
+        """Return when a message first arrived. The messages of a backlog batch arrived on the same day, but not together."""
         return self.source.received_at_of(envelope.key) or self.received_at
 
     @property
     def sent_times(self) -> list[datetime | None]:
-        """Return when the messages were sent, for the metric of waits. Only their first outcome counts there."""
+        """Return when the messages were sent, for the latency metric. It counts only the first outcome of a message."""
         return [envelope.sent_at for envelope in self.envelopes] if self.source.is_first_outcome else []
 
     @property
     def failures(self) -> int:
-        """Return how many attempts in a row have failed if this one fails. Waiting for a prerequisite is no failure."""
+        """Return the number of consecutive failures if this attempt fails. Waiting for a prerequisite is not a failure."""
         return self.number if self.source.follows_failure else 1
 
     @property
@@ -81,10 +91,7 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """The message waits in the store until ``due_at``. After ``gives_up_at`` it becomes a dead letter.
-
-    ``waits_for`` and ``is_ordered`` have the same meaning as in ``store.messaging.deferred.put``.
-    """
+    """The decision to defer a message until ``due_at``. After ``gives_up_at`` it becomes a dead letter."""
 
     code: str
     text: str
@@ -92,23 +99,26 @@ class Wait:
     gives_up_at: datetime
     attempts: int = 1
     waits_for: str | None = None
+    """The prerequisite. The message becomes due as soon as it exists."""
     is_ordered: bool = False
+    """Whether later messages with the same prerequisite must wait behind this one."""
     place: str = ""
-    """The line of our code that failed."""
+    """The location in our source code that failed."""
 
     @property
     def is_retry(self) -> bool:
-        """Return whether an attempt failed. Then the next one comes soon, and the sender gets no interim answer."""
+        """Return whether the message waits because an attempt failed. The next one comes soon, so there is no interim reply."""
         return self.code in RETRIED
 
 
 @dataclass(frozen=True, slots=True)
 class Dead:
-    """The message becomes a dead letter."""
+    """The decision to make a message a dead letter."""
 
     reason: Reason
     attempts: int = 1
     origin: Origin = "process"
+    """Who gave up: this process, the broker at its delivery limit, or the exchange that had no queue for the message."""
 
 
 class PreparedMessage(NamedTuple):
@@ -124,26 +134,27 @@ class PreparedMessage(NamedTuple):
 
 
 def reason_of(error: Permanent) -> Reason:
-    """Return the reason for a dead letter."""
+    """Convert a permanent error into the reason for a dead letter."""
     return Reason(error.code, error.text, error.field, error.faults, is_senders_mistake=True)
 
 
 def if_poison(attempt: Attempt) -> Dead | None:
-    """Return the decision about a message that has ended the process too often, and None for any other."""
-    lost = attempt.source.lost_attempts
-    return after_lost_attempts(lost) if lost >= LOST_ATTEMPTS_MAX else None
+    """Return a dead letter decision if the message has crashed the process too often, and otherwise None."""
+    crashes = attempt.source.lost_attempts
+    return after_lost_attempts(crashes) if crashes >= LOST_ATTEMPTS_MAX else None
 
 
 def after_lost_attempts(attempts: int) -> Dead:
-    """Return the decision about a message that ended the process in each attempt."""
+    """Return the decision about a message that crashed the process in each attempt."""
     return Dead(Reason("ends_the_process", f"The process ended during each of {attempts} attempts."), attempts)
 
 
 def after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Policy) -> Wait | Dead:
-    """Decide about a message whose attempt failed.
+    """Decide what happens to a message whose attempt failed.
 
-    A permanent error makes a dead letter at once. Any other error is a bug or a conflict. Then the message is tried again after
-    growing pauses. At the end it is a dead letter. A question about a patient never waits in the store (rule 111).
+    A permanent error makes it a dead letter immediately. Any other error is a bug or a write conflict, so the message is
+    retried with exponential backoff until it runs out of attempts. A private message (a query about a patient) is never stored
+    for a retry (rule 111).
     """
     assert not isinstance(error, SERVICE_AWAY)
     failures = attempt.failures
@@ -159,7 +170,7 @@ def after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Pol
     return Wait(
         code,
         f"Handling failed with {type(error).__name__}.",
-        due_at=now + timedelta(seconds=policy.retry_seconds * 4 ** (failures - 1)),
+        due_at=now + timedelta(seconds=policy.retry_seconds * _RETRY_BACKOFF_FACTOR ** (failures - 1)),
         gives_up_at=attempt.gives_up_at or now + timedelta(days=policy.defer_days),
         attempts=failures,
         waits_for=attempt.source.waits_for,
@@ -171,16 +182,21 @@ def after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Pol
 def after_defer(
     outcome: Defer, prerequisite: str | None, attempt: Attempt, now: datetime, policy: Policy
 ) -> Wait | Dead:
-    """Decide about a message whose prerequisite is missing. Each pause is longer, and at the end it is a dead letter."""
+    """Decide what happens to a message whose prerequisite is missing. The delay doubles until the message becomes a dead letter.
+
+    ``prerequisite`` is the one that the message itself names. If the handler names another one in ``outcome.waits_for``, the
+    message waits for that instead, in no particular order.
+    """
     gives_up_at = attempt.gives_up_at or now + timedelta(days=policy.defer_days)
     if now >= gives_up_at:
         text = f"{outcome.text} It did not arrive by {gives_up_at:%Y-%m-%d %H:%M} UTC."
         return Dead(Reason(outcome.code, text), attempt.number)
-    pause = timedelta(seconds=min(policy.defer_seconds * 2 ** max(attempt.number - 1, 0), 6 * 3600))
+    earlier_attempts = max(attempt.number - 1, 0)
+    delay = timedelta(seconds=min(policy.defer_seconds * 2**earlier_attempts, _DEFER_DELAY_SECONDS_MAX))
     return Wait(
         outcome.code,
         outcome.text,
-        due_at=min(now + pause, gives_up_at),
+        due_at=min(now + delay, gives_up_at),
         gives_up_at=gives_up_at,
         attempts=attempt.number,
         waits_for=outcome.waits_for or prerequisite,

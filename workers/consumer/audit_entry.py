@@ -1,4 +1,4 @@
-"""Make the entry of a message for the audit trail: the sender, the person, the record and the changed fields (rule 60)."""
+"""Build a message's entry for the audit trail: the sender, the acting person, the record and the changed fields (rule 60)."""
 
 from __future__ import annotations
 
@@ -20,20 +20,21 @@ def entry_of(
     """
     if message is None:
         return Entry(envelope.sender, envelope.kind, outcome, message_id=envelope.message_id)
-    acting = message.acting
+    actor_field = message.acting  # This names the field that holds the person on whose behalf the sender acts.
+    actor = getattr(message, actor_field) if actor_field else ""
     return Entry(
         envelope.sender,
         envelope.kind,
         outcome,
-        on_behalf=(getattr(message, acting) or "") if acting else "",
+        on_behalf=actor or "",
         message_id=envelope.message_id,
-        record=record or _record(envelope, message, outcome),
+        record=record or _identify_record(envelope, message, outcome),
         changes=changes,
     )
 
 
-def _record(envelope: Envelope, message: Message, outcome: str) -> str:
+def _identify_record(envelope: Envelope, message: Message, outcome: str) -> str:
     record = message.record
-    if isinstance(record, NamedPatient):  # the trail names no patient for a refused query (rule 24)
+    if isinstance(record, NamedPatient):  # The audit trail names no patient for a refused query (rule 24).
         return derive_patient_key(record) if outcome in ("done", "repeated") else ""
     return envelope.message_id if record is None else str(record)

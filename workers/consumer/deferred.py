@@ -1,4 +1,4 @@
-"""Process deferred messages when they are due."""
+"""Process deferred messages when they are due. They wait in the store for a retry, a prerequisite or an operator's replay."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from workers.consumer.processor import Processor
 from workers.consumer.time_outs import process_or_fail
 
 _MESSAGES_MAX = 50
-"""The service loop notices a stop after so many messages."""
+"""One call processes at most this many messages, so that the service loop notices a shutdown."""
 
 
 @dataclass(slots=True)
 class DeferredProcessor:
-    """Processes due messages one by one. It leases only one, so a message that ends the process costs no other an attempt."""
+    """Processes due messages. It leases one at a time, so a message that crashes the process costs no other an attempt."""
 
     processor: Processor
     lease_seconds: float
     limit: Callable[[], AbstractContextManager[None]] = nullcontext
     """The time limit of one attempt (``workers.infrastructure.process.Watchdog``)."""
     _leased: Deferred | None = None
-    """A message without an outcome, because the store went away. Its attempt continues when the store is back."""
+    """The message that a store outage interrupted. Its attempt continues when the store is available again."""
 
     async def run_once(self) -> int:
         """Process what is due, and return the number of messages.
@@ -35,10 +35,11 @@ class DeferredProcessor:
         Raises:
             StoreAway: the attempt continues with the next call. After any other error the attempt is lost.
         """
-        for number in range(_MESSAGES_MAX):
-            message, self._leased = self._leased or await self._lease(), None
+        for processed in range(_MESSAGES_MAX):
+            message = self._leased or await self._lease()
+            self._leased = None
             if message is None:
-                return number
+                return processed
             try:
                 with self.limit():
                     await self._process(message)
@@ -48,7 +49,9 @@ class DeferredProcessor:
         return _MESSAGES_MAX
 
     async def _process(self, message: Deferred) -> None:
-        attempt = Attempt([message.envelope], message.handed_in_at, message.attempts, deferred=message)
+        attempt = Attempt(
+            [message.envelope], received_at=message.handed_in_at, number=message.attempts, deferred=message
+        )
         await process_or_fail(self.processor, attempt)
 
     async def _lease(self) -> Deferred | None:

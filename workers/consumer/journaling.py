@@ -1,4 +1,8 @@
-"""What the main path needs of the journal. ``NoteWriter`` is the real one."""
+"""The interface that the main path needs from the journal. ``workers.recovery.change_records`` implements it.
+
+The *journal* is an optional RabbitMQ stream. It gets a *change record* for each commit, so that a restored backup can be brought
+up to date.
+"""
 
 from __future__ import annotations
 
@@ -7,18 +11,18 @@ from collections.abc import Sequence
 from store.contract import Transaction
 
 Sealed = Sequence[tuple[int, bytes]]
-"""Encrypted notes with their numbers, oldest first."""
+"""Encrypted change records with their sequence numbers, oldest first."""
 
 
 class Journal:
-    """The journal of a site without one, which does nothing."""
+    """The base class does nothing. It serves sites without a journal."""
 
     async def catch_up(self) -> None:
         """Return when a new transaction may begin."""
 
     async def seal_within(self, _tx: Transaction, /) -> Sealed | None:
-        """Make the note as the last step of a transaction."""
+        """Build and encrypt the change record, as the last step of a transaction."""
         return None
 
     async def publish(self, sealed: Sealed | None, /) -> None:
-        """Return when the journal has all that is committed."""
+        """Publish the change records, and return when the journal has everything that is committed."""

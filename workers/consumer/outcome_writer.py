@@ -1,4 +1,10 @@
-"""Bring each message of a transaction to its outcome: done, refused, deferred or dead letter."""
+"""The handle step: bring each message of a transaction to its outcome, which is done, refused, deferred or dead letter.
+
+The *inbox* table has a row for each received message, with its outcome and its stored reply. ``seq`` is that row's sequence
+number. The *outbox* table holds the replies, emails and events that are sent after the commit. A *prerequisite* names something
+that must exist before a message can take effect, such as a pharmacy's registration. Messages that wait for the same prerequisite
+keep their order.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +36,12 @@ from workers.consumer.audit_entry import entry_of
 from workers.consumer.replies import Summary
 
 ClaimedMessage = tuple[int, PreparedMessage]
-"""A new message with its number in the inbox."""
+"""A new message with its sequence number in the inbox."""
 
 
 @dataclass(slots=True)
 class OutcomeWriter:
-    """Writes the outcomes of one transaction. ``flush`` writes what all messages have in common, with one statement each."""
+    """Writes the outcomes of one transaction. Most rows are collected, and ``flush`` writes them with one statement per table."""
 
     tx: Transaction
     programme: Programme
@@ -45,71 +51,74 @@ class OutcomeWriter:
     """Whether any deferred message waits for a prerequisite. If not, two queries are saved."""
     summary: Summary = field(default_factory=Summary)
     _outcomes: list[InboxOutcome] = field(default_factory=list)
+    """The outcomes other than "done", which is the state of a newly claimed inbox row."""
     _answers: dict[int, str] = field(default_factory=dict)
+    """The replies to store for accepted messages, by ``seq``."""
     _outgoing: list[OutgoingMessage] = field(default_factory=list)
     _audit_entries: list[audit.Entry] = field(default_factory=list)
     _new_prerequisites: set[str] = field(default_factory=set)
+    """The prerequisites that this transaction has created."""
     _first_waiting: dict[str, int] = field(default_factory=dict)
-    """The first message that waits for each prerequisite. Later ones wait behind it."""
+    """The ``seq`` of the first message that waits for each prerequisite. Later messages wait behind it."""
 
     async def handle_claimed(self, messages: Sequence[PreparedMessage], claimed: Mapping[Key, int]) -> None:
-        """Handle the messages that the inbox has just numbered. All others are duplicates."""
-        numbers, new, duplicates = dict(claimed), list[ClaimedMessage](), list[PreparedMessage]()
-        for message in messages:
-            if (seq := numbers.pop(message.envelope.key, None)) is None:
-                duplicates.append(message)
+        """Handle the messages that have a new sequence number in ``claimed``, and answer all others as duplicates."""
+        unused_numbers = dict(claimed)
+        new_messages: list[ClaimedMessage] = []
+        duplicates: list[PreparedMessage] = []
+        for item in messages:
+            seq = unused_numbers.pop(item.envelope.key, None)  # A second copy in the same batch finds no number.
+            if seq is None:
+                duplicates.append(item)
             else:
-                new.append((seq, message))
-        await self.handle(new)
-        for message in duplicates:
-            await self.answer_duplicate(message)
+                new_messages.append((seq, item))
+        await self.handle(new_messages)
+        for item in duplicates:
+            await self.answer_duplicate(item)
 
     async def handle(self, messages: Sequence[ClaimedMessage]) -> None:
-        """Bring new messages to their outcomes, in order. Neighbours of the same kind share one call of their handler."""
+        """Bring new messages to their outcomes, in order. Consecutive messages of one kind share a call of their handler."""
         if self.anyone_waits and self.attempt.source.is_first_outcome:
-            prerequisites = {one.message.prerequisite for _, one in messages if one.message is not None}
-            self._first_waiting = await deferred.first_waiting(
-                self.tx, {one for one in prerequisites if one}, lock=True
-            )
-        for (kind, is_decided), group in groupby(
-            messages, lambda pair: (pair[1].envelope.kind, bool(pair[1].decision))
-        ):
+            await self._load_first_waiting(messages)
+        for (kind, is_decided), group in groupby(messages, _get_group_key):
+            # ``builds_on`` is set for the kinds that can have a prerequisite.
             if not is_decided and not kinds()[kind].builds_on:
                 await self._run_handler(kind, list(group))
                 continue
-            for seq, one in group:
-                if one.decision is not None:
-                    await self._write(seq, one, one.decision)
+            for seq, item in group:
+                if item.decision is not None:
+                    await self._write_outcome(seq, item, item.decision)
                 else:
-                    await self._handle_in_order(seq, one)
+                    await self._handle_in_order(seq, item)
 
     async def answer_duplicate(self, one: PreparedMessage) -> None:
-        """Send the same answer again. If the content is different, refuse it as another message with a used id."""
-        await self._write_inbox()  # the first one may be in this transaction
-        known = await inbox.find_known(self.tx, *one.envelope.key)
-        assert known is not None
-        if known.digest != one.envelope.digest():
-            await self._refuse_used_id(one._replace(envelope=one.envelope.with_reused_id()))
+        """Repeat the reply to a message whose id is already in the inbox. Refuse the message if its content differs."""
+        envelope = one.envelope
+        await self._flush_inbox()  # The original may be in this same transaction.
+        original = await inbox.find_known(self.tx, *envelope.key)
+        assert original is not None
+        if original.digest != envelope.digest():
+            await self._refuse_reused_id(one._replace(envelope=envelope.with_reused_id()))
             return
-        if known.state == "done" and one.message is not None and handlers()[one.envelope.kind].reply.is_read_only:
-            await self._run_handler(one.envelope.kind, [(known.seq, one)])
+        was_accepted = original.state == "done"
+        if was_accepted and one.message is not None and handlers()[envelope.kind].reply.is_read_only:
+            await self._run_handler(envelope.kind, [(original.seq, one)])
             return
-        self.summary.outcomes.append((one.envelope.kind, "duplicate"))
-        if known.state == "done" and not await self._may_repeat(known, one):
+        self.summary.outcomes.append((envelope.kind, "duplicate"))
+        if was_accepted and not await self._authorize_duplicate(original, one):
             return
-        if known.state == "waiting":
-            row = await deferred.reason_to_wait(self.tx, known.seq)
-            if row is not None:
-                wait = Wait(row["code"], row["text"], self.now, as_moment(row["gives_up_at"]))
-                self._send_interim_answer(known.seq, one.envelope, wait)
-        elif known.answer is not None:
-            self._send_answer(known.seq, one.envelope, known.answer)
-        else:
-            self._answer_done(known.seq, one if known.state == "done" else one._replace(message=None), DONE)
+        if original.state == "waiting":
+            await self._repeat_interim_reply(original.seq, envelope)
+        elif original.answer is not None:
+            self._stage_reply(original.seq, envelope, original.answer)
+        elif was_accepted:
+            self._reply_to_accepted(original.seq, one, DONE)
+        else:  # Without the decoded message, no private result is built.
+            self._reply_to_accepted(original.seq, one._replace(message=None), DONE)
 
     async def flush(self) -> Summary:
-        """Write the outcomes, the outgoing messages and the audit trail. Make messages due whose prerequisites exist now."""
-        await self._write_inbox()
+        """Write the collected rows, and make the deferred messages due whose prerequisites now exist."""
+        await self._flush_inbox()
         await outbox.stage_all(self.tx, self._outgoing, self.now)
         if self._new_prerequisites and self.anyone_waits:
             self.summary.has_new_work |= await deferred.make_due(self.tx, self._new_prerequisites, self.now)
@@ -118,79 +127,101 @@ class OutcomeWriter:
         self.summary.has_new_work |= bool(self._outgoing)
         return self.summary
 
-    async def _may_repeat(self, known: KnownMessage, one: PreparedMessage) -> bool:
-        """Check and audit a repeated message whose answer gives access. Refuse it if the right has ended (rule 109).
+    async def _load_first_waiting(self, messages: Sequence[ClaimedMessage]) -> None:
+        prerequisites = {item.message.prerequisite for _, item in messages if item.message is not None}
+        self._first_waiting = await deferred.first_waiting(self.tx, set(filter(None, prerequisites)), lock=True)
 
-        The inbox keeps the first outcome, because that did take effect.
+    async def _authorize_duplicate(self, original: KnownMessage, item: PreparedMessage) -> bool:
+        """Return whether the duplicate of an accepted message may get its reply again (rule 109).
+
+        If the reply has private data or signs a user in, the duplicate is audited, and it is refused if the permission has ended.
+        The inbox keeps the original outcome, because that did take effect.
         """
-        message = one.message
-        if message is None or not (handler := handlers()[message.kind]).gives_access(message):
+        message = item.message
+        if message is None:
             return True
-        prepared = one.decision if isinstance(one.decision, Refuse) else one.prepared
-        context = self._context(known.seq, one._replace(prepared=prepared), self.tx)
-        first_result = Answer.model_validate_json(known.answer).result if known.answer else None
-        refusal = await repeats.refusal_of_repeat(context, first_result or {}, handler.check_repeat)
-        if refusal is None:
-            record = await repeats.record_of_repeat(context)
-            self._audit_entries.append(entry_of(one.envelope, message, "repeated", record=record))
-        else:
-            self._audit_entries.append(entry_of(one.envelope, message, f"repeat refused {refusal.code}"))
-            self._send_answer(known.seq, one.envelope, answers.rejected(one.envelope, "refused", refusal))
-        return refusal is None
+        handler = handlers()[message.kind]
+        if not handler.gives_access(message):
+            return True
+        prepared = item.decision if isinstance(item.decision, Refuse) else item.prepared
+        context = self._build_context(original.seq, item._replace(prepared=prepared), self.tx)
+        original_result = Answer.model_validate_json(original.answer).result if original.answer else None
+        refusal = await repeats.refusal_of_repeat(context, original_result or {}, handler.check_repeat)
+        if refusal is not None:
+            self._audit_entries.append(entry_of(item.envelope, message, f"repeat refused {refusal.code}"))
+            self._stage_reply(original.seq, item.envelope, answers.rejected(item.envelope, "refused", refusal))
+            return False
+        audited_record = await repeats.record_of_repeat(context)
+        self._audit_entries.append(entry_of(item.envelope, message, "repeated", record=audited_record))
+        return True
 
-    async def _handle_in_order(self, seq: int, one: PreparedMessage) -> None:
+    async def _handle_in_order(self, seq: int, item: PreparedMessage) -> None:
         """Run the handler, unless an earlier message waits for the same prerequisite. Then this one waits behind it."""
-        prerequisite = one.message.prerequisite if one.message is not None else None
+        prerequisite = item.message.prerequisite if item.message is not None else None
         if prerequisite is None or self._first_waiting.get(prerequisite, seq) >= seq:
-            await self._run_handler(one.envelope.kind, [(seq, one)])
+            await self._run_handler(item.envelope.kind, [(seq, item)])
         else:
-            await self._write(seq, one, behind_others(prerequisite, self.now, self.programme.policy))
+            await self._write_outcome(seq, item, behind_others(prerequisite, self.now, self.programme.policy))
 
     async def _run_handler(self, kind: str, messages: Sequence[ClaimedMessage]) -> None:
+        """Run one handler on the messages, and write their outcomes.
+
+        The handler gets the transaction inside a recorder, which collects its changes for the audit trail. The writes of a bulk
+        handler cannot be attributed to individual messages, so they are only counted and get one shared audit entry.
+        """
         handler = handlers()[kind]
-        key = self.programme.audit_keys.first
-        together = Counting(self.tx, key)
-        recordings = [together if handler.is_bulk else Recording(self.tx, key) for _ in messages]
-        contexts = [self._context(*pair, recording) for pair, recording in zip(messages, recordings, strict=True)]
+        audit_key = self.programme.audit_keys.first
+        bulk_recorder = Counting(self.tx, audit_key)
+        recorders = [bulk_recorder if handler.is_bulk else Recording(self.tx, audit_key) for _ in messages]
+        contexts = [
+            self._build_context(seq, item, recorder) for (seq, item), recorder in zip(messages, recorders, strict=True)
+        ]
         outcomes = await handler.handle_all(contexts)
-        is_shared = handler.is_bulk and len(messages) > 1
-        for (seq, one), context, outcome, recording in zip(messages, contexts, outcomes, recordings, strict=True):
-            changes = [] if is_shared else list(recording.changes)
+        has_shared_entry = handler.is_bulk and len(messages) > 1
+        for (seq, item), context, outcome, recorder in zip(messages, contexts, outcomes, recorders, strict=True):
+            changes = [] if has_shared_entry else list(recorder.changes)
             if context.outgoing:
                 self._outgoing += context.outgoing
-                changes += email_changes((message.key for message in context.outgoing), key)
-            await self._write(seq, one, outcome, changes)
-        if is_shared and together.changes:
-            self._audit_entries.append(audit.Entry("pmp", kind, "done", changes=together.changes))
+                changes += email_changes((outgoing.key for outgoing in context.outgoing), audit_key)
+            await self._write_outcome(seq, item, outcome, changes)
+        if has_shared_entry and bulk_recorder.changes:
+            self._audit_entries.append(audit.Entry("pmp", kind, "done", changes=bulk_recorder.changes))
 
-    def _context(self, seq: int, one: PreparedMessage, tx: Transaction) -> HandlerContext[Any, Any]:
+    def _build_context(self, seq: int, item: PreparedMessage, tx: Transaction) -> HandlerContext[Any, Any]:
         return HandlerContext(
-            message=one.message, prepared=one.prepared, envelope=one.envelope, seq=seq, tx=tx, now=self.now,
-            received_at=self.attempt.received_at_of(one.envelope), programme=self.programme,
-        )  # fmt: skip
+            message=item.message,
+            prepared=item.prepared,
+            envelope=item.envelope,
+            seq=seq,
+            tx=tx,
+            now=self.now,
+            received_at=self.attempt.received_at_of(item.envelope),
+            programme=self.programme,
+        )
 
-    async def _write(
-        self, seq: int, one: PreparedMessage, outcome: Outcome | Wait | Dead, changes: Sequence[Change] = ()
+    async def _write_outcome(
+        self, seq: int, item: PreparedMessage, outcome: Outcome | Wait | Dead, changes: Sequence[Change] = ()
     ) -> None:
+        envelope = item.envelope
         if _ends_attempt(outcome):
-            await self.attempt.source.end_attempt(self.tx, one.envelope.key)
+            await self.attempt.source.end_attempt(self.tx, envelope.key)
         match outcome:
             case Done():
-                self.summary.outcomes.append((one.envelope.kind, "done"))
+                self.summary.outcomes.append((envelope.kind, "done"))
                 self._new_prerequisites.update(outcome.brings)
-                self._audit_entries.append(entry_of(one.envelope, one.message, "done", changes, outcome.record))
-                self._answer_done(seq, one, outcome)
+                self._audit_entries.append(entry_of(envelope, item.message, "done", changes, outcome.record))
+                self._reply_to_accepted(seq, item, outcome)
             case Refuse(code):
-                self._audit_entries.append(entry_of(one.envelope, one.message, f"refused {code}", changes))
-                self._reject(seq, one.envelope, "refused", outcome)
-            case Defer():
-                prerequisite = one.message.prerequisite if one.message is not None else None
-                policy = self.programme.policy
-                await self._write(seq, one, after_defer(outcome, prerequisite, self.attempt, self.now, policy))
+                self._audit_entries.append(entry_of(envelope, item.message, f"refused {code}", changes))
+                self._reject(seq, envelope, "refused", outcome)
+            case Defer():  # The handler lacks a prerequisite. The message either waits or has waited too long.
+                prerequisite = item.message.prerequisite if item.message is not None else None
+                decision = after_defer(outcome, prerequisite, self.attempt, self.now, self.programme.policy)
+                await self._write_outcome(seq, item, decision)
             case Wait():
-                await self._defer(seq, one.envelope, outcome)
+                await self._defer(seq, envelope, outcome)
             case Dead():
-                await self._store_failure(seq, one.envelope, outcome)
+                await self._store_dead_letter(seq, envelope, outcome)
             case _:
                 assert_never(outcome)
 
@@ -203,10 +234,19 @@ class OutcomeWriter:
         self.summary.has_new_work = True
         self._outcomes.append(InboxOutcome(seq, "waiting", None))
         await deferred.put(
-            self.tx, seq=seq, envelope=envelope, code=wait.code, text=wait.text, attempts=wait.attempts, now=self.now,
-            due_at=wait.due_at, gives_up_at=wait.gives_up_at, waits_for=wait.waits_for, is_ordered=wait.is_ordered,
+            self.tx,
+            seq=seq,
+            envelope=envelope,
+            code=wait.code,
+            text=wait.text,
+            attempts=wait.attempts,
+            now=self.now,
+            due_at=wait.due_at,
+            gives_up_at=wait.gives_up_at,
+            waits_for=wait.waits_for,
+            is_ordered=wait.is_ordered,
             place=wait.place,
-        )  # fmt: skip
+        )
         await attempt_log.add(
             self.tx,
             envelope.key,
@@ -217,74 +257,107 @@ class OutcomeWriter:
             place=wait.place,
         )
         if not self.attempt.is_sender_informed:
-            self._send_interim_answer(seq, envelope, wait)
+            self._stage_interim_reply(seq, envelope, wait)
 
-    async def _store_failure(self, seq: int, envelope: Envelope, dead: Dead) -> None:
-        """Refuse a message that its sender must correct. Any other one needs an operator. The sender learns why."""
+    async def _store_dead_letter(self, seq: int, envelope: Envelope, dead: Dead) -> None:
+        """Store a dead letter, and tell the sender why. It is left open for an operator unless the sender must correct it."""
         is_refused = needs_correction(envelope, dead.reason, self.programme)
         state: Literal["refused", "dead"] = "refused" if is_refused else "dead"
         self._audit_entries.append(entry_of(envelope, None, f"{state} {dead.reason.code}"))
         self._reject(seq, envelope, state, dead.reason)
         await dead_letters.put(
-            self.tx, seq=seq, envelope=body_to_keep(envelope, dead.reason, self.programme), reason=dead.reason,
-            origin=dead.origin, attempts=dead.attempts, now=self.now, state="refused" if is_refused else "open",
-        )  # fmt: skip
+            self.tx,
+            seq=seq,
+            envelope=body_to_keep(envelope, dead.reason, self.programme),
+            reason=dead.reason,
+            origin=dead.origin,
+            attempts=dead.attempts,
+            now=self.now,
+            state="refused" if is_refused else "open",
+        )
 
-    async def _refuse_used_id(self, one: PreparedMessage) -> None:
-        """Refuse the message once, and send its answer again to later duplicates."""
-        claimed = await inbox.claim_all(self.tx, [one.envelope], self.now)
-        if one.envelope.key not in claimed:
-            await self.answer_duplicate(one)
+    async def _refuse_reused_id(self, item: PreparedMessage) -> None:
+        """Refuse a message that reuses another one's id. It has a derived id by now, so its own duplicates are recognized."""
+        claimed = await inbox.claim_all(self.tx, [item.envelope], self.now)
+        if item.envelope.key not in claimed:
+            await self.answer_duplicate(item)
             return
         text = "The message_id was used before for another content."
         reason = Reason("message_id_reused", text, "message_id", is_senders_mistake=True)
-        await self._write(claimed[one.envelope.key], one, Dead(reason, self.attempt.number))
+        await self._write_outcome(claimed[item.envelope.key], item, Dead(reason, self.attempt.number))
 
-    def _answer_done(self, seq: int, one: PreparedMessage, outcome: Done) -> None:
+    def _reply_to_accepted(self, seq: int, item: PreparedMessage, outcome: Done) -> None:
         """Arrange the reply to an accepted message, as its handler's reply policy says."""
-        envelope = one.envelope
+        envelope = item.envelope
         handler = handlers().get(envelope.kind)  # The kind of an old message may no longer exist.
         policy = ReplyPolicy.stored() if handler is None else handler.reply
         has_result = outcome.result is not None
         if has_result and not policy.is_read_only:
             reply = answers.accepted(envelope, outcome)
             self._answers[seq] = reply  # The inbox keeps it, so that a duplicate gets the same reply.
-            self._send_answer(seq, envelope, reply)
+            self._stage_reply(seq, envelope, reply)
             return
         if not envelope.reply_to:
             return
-        builds_result_later = policy.build_result is not None and one.message is not None
+        builds_result_later = policy.build_result is not None and item.message is not None
         if has_result or builds_result_later:  # This reply is sent after the commit, and is never stored.
-            self.summary.private_answers.append((self._context(seq, one, self.tx), outcome.result))
+            self.summary.private_answers.append((self._build_context(seq, item, self.tx), outcome.result))
         else:
-            self._send_answer(seq, envelope, answers.accepted(envelope, outcome))
+            self._stage_reply(seq, envelope, answers.accepted(envelope, outcome))
 
-    def _reject(self, seq: int, envelope: Envelope, state: Literal["refused", "dead"], why: Refuse | Reason) -> None:
+    def _reject(self, seq: int, envelope: Envelope, state: Literal["refused", "dead"], reason: Refuse | Reason) -> None:
         self.summary.outcomes.append((envelope.kind, state))
-        answer = answers.rejected(envelope, "refused" if state == "refused" else "failed", why)
-        self._outcomes.append(InboxOutcome(seq, state, answer))
-        self._send_answer(seq, envelope, answer)
+        reply = answers.rejected(envelope, "refused" if state == "refused" else "failed", reason)
+        self._outcomes.append(InboxOutcome(seq, state, reply))
+        self._stage_reply(seq, envelope, reply)
 
-    def _send_interim_answer(self, seq: int, envelope: Envelope, wait: Wait) -> None:
+    async def _repeat_interim_reply(self, seq: int, envelope: Envelope) -> None:
+        row = await deferred.reason_to_wait(self.tx, seq)
+        if row is not None:
+            wait = Wait(row["code"], row["text"], due_at=self.now, gives_up_at=as_moment(row["gives_up_at"]))
+            self._stage_interim_reply(seq, envelope, wait)
+
+    def _stage_interim_reply(self, seq: int, envelope: Envelope, wait: Wait) -> None:
+        """Tell the sender that the message waits, unless it waits only for a retry, which comes soon."""
         if not wait.is_retry:
-            self._send_answer(seq, envelope, answers.waiting(envelope, wait))
+            self._stage_reply(seq, envelope, answers.waiting(envelope, wait))
 
-    def _send_answer(self, seq: int, envelope: Envelope, answer: str) -> None:
+    def _stage_reply(self, seq: int, envelope: Envelope, reply_json: str) -> None:
+        """Add a reply to the outbox, if the sender requested one."""
         if envelope.reply_to:
-            about = envelope.own_id or None
-            message = OutgoingMessage("answer", ANSWER_KIND, envelope.reply_to, {}, None, seq, about, answer)
-            self._outgoing.append(message)
+            reply = OutgoingMessage(
+                channel="answer",
+                name=ANSWER_KIND,
+                destination=envelope.reply_to,
+                facts={},
+                seq=seq,
+                correlation_id=envelope.own_id or None,  # This is the message id as the sender wrote it.
+                facts_json=reply_json,
+            )
+            self._outgoing.append(reply)
 
-    async def _write_inbox(self) -> None:
-        answers_of_done, self._answers = self._answers, {}
-        await inbox.answer_all(self.tx, answers_of_done)
-        outcomes, self._outcomes = self._outcomes, []
-        await inbox.settle_all(self.tx, outcomes, self.now)
+    async def _flush_inbox(self) -> None:
+        await inbox.answer_all(self.tx, self._answers)
+        self._answers = {}
+        await inbox.settle_all(self.tx, self._outcomes, self.now)
+        self._outcomes = []
+
+
+def _get_group_key(claimed_message: ClaimedMessage) -> tuple[str, bool]:
+    """Return the message's kind, and whether its outcome was decided before the transaction."""
+    _, item = claimed_message
+    return item.envelope.kind, bool(item.decision)
 
 
 def _ends_attempt(outcome: Outcome | Wait | Dead) -> bool:
-    """Return whether this is what came of a running attempt. ``Defer`` is decided first, and the broker gives up between two."""
-    return outcome.origin == "process" if isinstance(outcome, Dead) else not isinstance(outcome, Defer)
+    """Return whether the outcome closes a running attempt in the attempt log.
+
+    A ``Defer`` does not, because it is first turned into ``Wait`` or ``Dead``. Nor does a dead letter that comes from the broker,
+    which gives up between two attempts.
+    """
+    if isinstance(outcome, Dead):
+        return outcome.origin == "process"
+    return not isinstance(outcome, Defer)
 
 
 def needs_correction(envelope: Envelope, reason: Reason, programme: Programme) -> bool:
@@ -293,7 +366,7 @@ def needs_correction(envelope: Envelope, reason: Reason, programme: Programme) -
 
 
 def body_to_keep(envelope: Envelope, reason: Reason, programme: Programme) -> Envelope:
-    """Return a dead letter as it is stored: sealed, and if it is refused, only the beginning of the body."""
+    """Return a dead letter's envelope as it is stored: encrypted, and truncated if the sender must send it again anyway."""
     if needs_correction(envelope, reason, programme):
         envelope = shorten_body(envelope)
     return seal_body(envelope, programme.vault)

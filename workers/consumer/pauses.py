@@ -1,4 +1,4 @@
-"""Stop the parts that an operator has paused. Every process asks the store every few seconds."""
+"""Apply operators' pauses. A *part* is a component that can be paused: a queue, or a service such as sending email."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from store.operations import paused
 from workers.consumer.queue_consumer import Consumer
 
 LOOK_SECONDS: Final = 5.0
+"""How often each process polls the store for pauses."""
 
 
 @dataclass(slots=True)
@@ -22,8 +23,8 @@ class Pauses:
     parts: frozenset[str] = frozenset()
 
     async def run_once(self) -> int:
-        """Ask the store. Return 0, because there is never more to do."""
-        self.parts = frozenset(one.part for one in await self.store.read(paused.pauses))
+        """Read the pauses from the store and apply them. Return 0, so that the service loop sleeps."""
+        self.parts = frozenset(pause.part for pause in await self.store.read(paused.pauses))
         for consumer in self.consumers:
             consumer.pause(is_paused=consumer.queue in self.parts)
         return 0

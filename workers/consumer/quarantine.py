@@ -1,4 +1,8 @@
-"""Run each redelivered message alone, because one of them may have ended the last process. So do those of a slow batch."""
+"""Isolate suspect messages by giving each its own attempt (its own transaction).
+
+A redelivered message is suspect because it may have crashed the previous process. Its attempts are counted in the store, so that
+it becomes a dead letter if it keeps doing so. The messages of a batch that timed out are also retried one by one.
+"""
 
 from __future__ import annotations
 
@@ -31,16 +35,16 @@ class Delivery:
 
 def deliveries_of(batch: Sequence[Delivered]) -> list[Delivery]:
     """Return a consumer's batch with an envelope for each message."""
-    return [Delivery(to_envelope(one), one.redelivered) for one in batch]
+    return [Delivery(to_envelope(delivered), delivered.redelivered) for delivered in batch]
 
 
 @dataclass(slots=True)
 class Quarantine:
-    """Turns deliveries into attempts. It stores the number of an attempt before the attempt begins."""
+    """Turns deliveries into attempts. It stores the number of a redelivery's attempt before the attempt begins."""
 
     processor: Processor
     _numbers: dict[Key, int] = field(default_factory=dict)
-    """The numbers of attempts without an outcome. While the store is away, the same attempt is not counted again."""
+    """The number of each running attempt, by message, so that a retry during a store outage is not counted again."""
     limit: Callable[[], AbstractContextManager[None]] = field(default=nullcontext, kw_only=True)
     """The time limit of one attempt (``workers.infrastructure.process.Watchdog``)."""
 
@@ -59,7 +63,7 @@ class Quarantine:
                 await self._process_alone(envelope)
 
     async def run(self, attempt: Attempt) -> None:
-        """Process the messages together. After a time-out each runs alone, and only a second time-out counts against it."""
+        """Process the messages together. After a timeout each runs alone, and only a second timeout counts against it."""
         try:
             with self.limit():
                 await self.processor.process(attempt)
@@ -70,24 +74,27 @@ class Quarantine:
 
     async def _process_alone(self, envelope: Envelope) -> None:
         with self.limit():
-            known = await self.processor.store.read(lambda tx: inbox.find_known(tx, *envelope.key))
-            number = await self._count(envelope) if known is None else 1
+            inbox_row = await self.processor.store.read(lambda tx: inbox.find_known(tx, *envelope.key))
+            is_duplicate = inbox_row is not None
+            number = 1 if is_duplicate else await self._count_attempt(envelope)
         await self.run(Attempt([envelope], self.processor.clock(), number, is_counted=True))
         self._numbers.pop(envelope.key, None)
 
-    async def _count(self, envelope: Envelope) -> int:
+    async def _count_attempt(self, envelope: Envelope) -> int:
+        """Store that another attempt of this message begins, and return its number."""
         store = self.processor.store
         if envelope.key not in self._numbers:
             self._numbers[envelope.key] = 1 + await store.read(lambda tx: inbox.attempts(tx, envelope))
         number = self._numbers[envelope.key]
         now = self.processor.clock()
-        await store.write(lambda tx: _begin(tx, envelope, number, now))
+        await store.write(lambda tx: _record_attempt_start(tx, envelope, number, now))
         return number
 
 
-async def _begin(tx: Transaction, envelope: Envelope, number: int, now: datetime) -> None:
+async def _record_attempt_start(tx: Transaction, envelope: Envelope, number: int, now: datetime) -> None:
     """Store that an attempt begins. Repeating this after a commit that may have failed adds nothing."""
-    if await inbox.attempts(tx, envelope) < number and not is_unrecorded(envelope.kind):
+    is_new_attempt = await inbox.attempts(tx, envelope) < number
+    if is_new_attempt and not is_unrecorded(envelope.kind):
         if number == 1:
             await attempt_log.add(tx, envelope.key, "redelivered", now)
         await attempt_log.begin(tx, envelope.key, now)

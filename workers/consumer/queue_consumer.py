@@ -1,7 +1,10 @@
-"""Consume one queue over one channel. The messages that arrive during a commit are the next batch. There is no timer.
+"""Consume one RabbitMQ queue over one channel, in batches, and acknowledge each batch after its commit.
 
-Deliveries go into a buffer that limits messages and bytes. After its commit, a batch gets one acknowledgement on the channel that
-delivered it. If that channel is closed, RabbitMQ delivers the messages again, and the inbox recognises them.
+The messages that arrive during a commit form the next batch, so there is no timer. Deliveries wait in a buffer that limits their
+number and size. A batch is acknowledged on the channel that delivered it. If that channel has closed, RabbitMQ delivers the
+messages again, and the processor recognizes them as duplicates.
+
+``BrokerAway`` and ``StoreAway`` mean that RabbitMQ or the database is temporarily unavailable.
 """
 
 from __future__ import annotations
@@ -31,9 +34,12 @@ from workers.infrastructure.service_loop import Failures, wait_for_any
 log = structlog.get_logger("pmp.consumer")
 
 Handle = Callable[[Sequence[Delivered]], Awaitable[None]]
-_LOST = (AMQPError, ChannelInvalidStateError, ConnectionError, BrokerAway, TimeoutError)
-_CONSUMER_TAG = "pmp"  # a channel has one consumer
-_SILENT_CHECKS_MAX = 2  # one check alone may fall between two deliveries
+"""Processes a batch, and returns when all of it is committed."""
+
+_CONNECTION_ERRORS = (AMQPError, ChannelInvalidStateError, ConnectionError, BrokerAway, TimeoutError)
+_CONSUMER_TAG = "pmp"  # A channel has only one consumer.
+_SILENT_CHECKS_MAX = 2  # A single check may fall between two deliveries.
+_CLOSE_SECONDS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,25 +48,25 @@ class ConsumerSettings:
 
     queue: str
     prefetch: int = 500
-    """The most messages without an acknowledgement. With 100 to 500 the next batch is ready in time."""
+    """The maximum number of unacknowledged messages. With 100 to 500, the next batch is ready in time."""
     held_bytes: int = 2 * 1024 * 1024
-    """When these messages are larger, further bodies wait on the disk. This is enough for two batches."""
+    """The memory for unacknowledged bodies. Additional bodies wait on disk. This is enough for two batches."""
     body_bytes_max: BodyBytesMax | None = None
-    """Of a larger body, only the size, the digest and the beginning are kept."""
+    """Returns the size limit for a message. Of a larger body, only the size, the digest and the beginning are kept."""
     batch_bytes: int = 1024 * 1024
-    """A batch with so many unpacked bytes is full. So a large file has its own transaction."""
+    """A batch is full at this many uncompressed bytes, so a large file gets its own transaction."""
     watch_seconds: float = 30.0
     """How often to ask the broker whether it still knows this consumer."""
     reconnect_seconds: float = 1.0
     """The pause before a new connection."""
     arguments: Mapping[str, Any] = field(default_factory=dict)
-    """What the broker must know of this consumer, such as its place in a stream."""
+    """The arguments of ``basic.consume``, such as the offset in a stream."""
     refusals_max: int | None = None
-    """A command gives up after so many failed connections in a row. A process never does."""
+    """A CLI command gives up after this many consecutive connection failures. A service uses None and never gives up."""
 
     @property
     def batch_max(self) -> int:
-        """Return the most messages of one transaction. It is half the prefetch, so the next batch gathers during a commit."""
+        """Return the maximum batch size. It is half the prefetch, so that the next batch can arrive during a commit."""
         return max(1, self.prefetch // 2)
 
 
@@ -74,10 +80,12 @@ class Consumer(ABC):
         """Set while this consumer must take nothing: the process stops, or an operator has paused the queue."""
         self.consuming = asyncio.Event()
         """Set while the broker knows this consumer."""
-        self.deliveries, self.turns = Progress(), Progress()
-        """How the queue and its backlog move."""
+        self.deliveries = Progress()
+        """The progress of the queue in the broker. The check for stalled queues reads it."""
+        self.turns = Progress()
+        """The progress of the queue's backlog in the store, if it has one."""
         self.other_readers = 0
-        """How many other consumers the queue had at the last look."""
+        """How many other consumers the queue had at the last check."""
 
     @property
     def queue(self) -> str:
@@ -89,7 +97,7 @@ class Consumer(ABC):
         """Work until stopped."""
 
     def stop(self) -> None:
-        """Accept no more messages. ``run`` returns when the present ones are finished."""
+        """Accept no more messages. ``run`` returns when the current ones are finished."""
         self._stopping.set()
         self._halted.set()
 
@@ -99,7 +107,7 @@ class Consumer(ABC):
         return self._halted.is_set() and not self._stopping.is_set()
 
     def pause(self, *, is_paused: bool) -> None:
-        """Take nothing more, or go on. What was taken is finished. The other messages wait in the broker."""
+        """Pause or resume. Messages that were already delivered are still processed, and the others wait in the broker."""
         if is_paused:
             self._halted.set()
         elif not self._stopping.is_set():
@@ -114,18 +122,20 @@ async def until_consuming(consumers: Iterable[Consumer]) -> None:
 
 
 class QueueConsumer(Consumer):
-    """Consumes one queue of the broker. It waits while the broker or the store is away."""
+    """Consumes one queue of the broker. It waits while the broker or the store is unavailable."""
 
     def __init__(self, amqp_url: str, settings: ConsumerSettings, handle: Handle, failures: Failures) -> None:
         super().__init__(settings.queue)
         self._url = amqp_url
         self._settings = settings
         self._handle = handle
-        self._failures, self._part = failures, f"consumer {settings.queue} on {failures.machine}"
+        self._failures = failures
+        self._component = f"consumer {settings.queue} on {failures.machine}"
+        """The name under which this consumer's failures are stored."""
         self._idle = asyncio.Event()
         """Set while no message waits to be handled."""
-        self._unstored: Sequence[Delivered] = ()
-        """The batch that waits for the store. It outlasts its channel."""
+        self._uncommitted_batch: Sequence[Delivered] = ()
+        """The batch that a store outage interrupted. It is kept even if its channel closes."""
 
     async def run(self) -> None:
         """Consume until stopped. After any error, begin again with a new connection.
@@ -136,56 +146,60 @@ class QueueConsumer(Consumer):
             StoreUnusable: the database is damaged. Nothing is acknowledged.
             BrokerAway: the broker has refused ``refusals_max`` times in a row.
         """
-        refusals = 0
+        failed_connections = 0
         while not self._stopping.is_set():
-            pause = self._settings.reconnect_seconds
+            retry_seconds = self._settings.reconnect_seconds
             if self.is_paused:
-                await wait_for_any(self._stopping, seconds=pause)
+                await wait_for_any(self._stopping, seconds=retry_seconds)
                 continue
             try:
                 if not await self._wait_for_store():
                     continue
-                buffer = DeliveryBuffer(self._settings.held_bytes, self._settings.body_bytes_max)
-                connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
-                with as_broker_away():
-                    try:
-                        await self._consume(connection, buffer)
-                    finally:
-                        buffer.close()
-                        with suppress(*_LOST):
-                            await asyncio.wait_for(connection.close(), 5)
-            except _LOST as error:
+                await self._connect_and_consume()
+            except _CONNECTION_ERRORS as error:
                 log.warning("connection_lost", queue=self._settings.queue, error=type(error).__name__)
-                if not self.deliveries.cause:  # RabbitMQ has the batch again
+                if not self.deliveries.cause:  # RabbitMQ has taken the batch back, so it no longer waits here.
                     self.deliveries.advance()
-                refusals = 0 if self.consuming.is_set() else refusals + 1
-                if refusals == self._settings.refusals_max:
-                    text = f"{self._settings.queue} cannot be read, {refusals} times in a row: {error}"
+                failed_connections = 0 if self.consuming.is_set() else failed_connections + 1
+                if failed_connections == self._settings.refusals_max:
+                    text = f"{self._settings.queue} cannot be read, {failed_connections} times in a row: {error}"
                     raise BrokerAway(text) from error
             except StoreUnusable:
                 raise
-            except Misconfigured as error:  # the login worked before, so the broker may be restarting
+            except Misconfigured as error:  # The login worked before, so the broker may be restarting.
                 log.error("broker_refuses_us", queue=self._settings.queue, reason=str(error))
             except Exception as error:  # noqa: BLE001 - a bug: nothing is acknowledged, so RabbitMQ delivers again
                 self.deliveries.fail(error)
-                pause = await self._failures.record(self._part, error)
+                retry_seconds = await self._failures.record(self._component, error)  # This returns the backoff.
             finally:
                 self.other_readers = 0
                 self.consuming.clear()
-            await wait_for_any(self._stopping, seconds=pause)
+            await wait_for_any(self._stopping, seconds=retry_seconds)
+
+    async def _connect_and_consume(self) -> None:
+        buffer = DeliveryBuffer(self._settings.held_bytes, self._settings.body_bytes_max)
+        connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
+        with as_broker_away():
+            try:
+                await self._consume(connection, buffer)
+            finally:
+                buffer.close()
+                with suppress(*_CONNECTION_ERRORS):
+                    await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
+        """Subscribe, and process batches until the consumer is halted, the channel closes or a task fails."""
         channel = await connection.channel(publisher_confirms=False)
         await channel.set_qos(prefetch_count=self._settings.prefetch)
         await channel.get_queue(self._settings.queue, ensure=True)
-        lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        closed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-        def note_loss(*_: object) -> None:
-            if not lost.done():
-                lost.set_result(None)
+        def on_close(*_: object) -> None:
+            if not closed.done():
+                closed.set_result(None)
 
-        connection.close_callbacks.add(note_loss)
-        channel.close_callbacks.add(note_loss)
+        connection.close_callbacks.add(on_close)
+        channel.close_callbacks.add(on_close)
         raw_channel = await channel.get_underlay_channel()
         await raw_channel.basic_consume(
             self._settings.queue, _refuse_delivery, consumer_tag=_CONSUMER_TAG, arguments=dict(self._settings.arguments)
@@ -193,91 +207,95 @@ class QueueConsumer(Consumer):
         self.consuming.set()
         work = asyncio.create_task(self._work(buffer, raw_channel))
         watch = asyncio.create_task(self._watch(connection))
-        stop = asyncio.create_task(self._halted.wait())
-        ends: list[asyncio.Future[Any]] = [work, watch, stop, lost]
+        halt = asyncio.create_task(self._halted.wait())
+        exit_conditions: list[asyncio.Future[Any]] = [work, watch, halt, closed]
         try:
-            await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
-            if self._halted.is_set() and not lost.done() and not work.done():
-                with suppress(*_LOST):
-                    await asyncio.wait_for(raw_channel.basic_cancel(_CONSUMER_TAG), 5)
-                await self._finish_batches(buffer, work, lost)
+            await asyncio.wait(exit_conditions, return_when=asyncio.FIRST_COMPLETED)
+            can_drain = not closed.done() and not work.done()
+            if self._halted.is_set() and can_drain:
+                with suppress(*_CONNECTION_ERRORS):
+                    await asyncio.wait_for(raw_channel.basic_cancel(_CONSUMER_TAG), _CLOSE_SECONDS)
+                await self._drain(buffer, work, closed)
         finally:
-            for task in (work, watch, stop):
+            for task in (work, watch, halt):
                 task.cancel()
-            ended = await asyncio.gather(work, watch, stop, return_exceptions=True)
-        for error in ended:
-            if isinstance(error, Exception):
-                raise error
+            results = await asyncio.gather(work, watch, halt, return_exceptions=True)
+        for result in results:
+            if isinstance(result, Exception):
+                raise result
         if not self._halted.is_set():
             raise BrokerAway("The channel was closed.")
 
-    async def _finish_batches(
-        self, buffer: asyncio.Queue[Delivered], work: asyncio.Task[None], lost: asyncio.Future[None]
+    async def _drain(
+        self, buffer: asyncio.Queue[Delivered], work: asyncio.Task[None], closed: asyncio.Future[None]
     ) -> None:
         """Wait until all messages in the buffer are acknowledged, or the connection is lost."""
-        joined = asyncio.ensure_future(buffer.join())
+        drained = asyncio.ensure_future(buffer.join())
         try:
-            await asyncio.wait([joined, work, lost], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([drained, work, closed], return_when=asyncio.FIRST_COMPLETED)
         finally:
-            joined.cancel()
+            drained.cancel()
 
     async def _work(self, buffer: DeliveryBuffer, raw_channel: AbstractChannel) -> None:
+        """Take a batch from the buffer, process it, acknowledge it, and repeat."""
         while True:
             self._idle.set()
             batch = [await buffer.get()]
             self._idle.clear()
             self.deliveries.is_waiting = True
             _gather(batch, buffer, self._settings)
-            await self._until_stored(batch)
+            await self._process_with_retries(batch)
             try:
                 await raw_channel.basic_ack(batch[-1].tag, multiple=True)
-            except _LOST as error:
+            except _CONNECTION_ERRORS as error:
                 log.warning("acknowledgement_dropped", messages=len(batch), error=type(error).__name__)
                 raise BrokerAway("The channel closed before the acknowledgement.") from error
             buffer.release(batch)
-            del batch  # or its bodies would stay in memory until the next delivery
-            with suppress(StoreAway):  # the next batch notices it, too
-                await self._failures.clear(self._part)
+            del batch  # Otherwise its bodies would stay in memory until the next delivery.
+            with suppress(StoreAway):  # The next batch will notice the outage, too.
+                await self._failures.clear(self._component)
 
-    async def _until_stored(self, batch: Sequence[Delivered], stop: stop_base = stop_never) -> None:
-        """Process the batch. While the store is away, wait and accept no more messages."""
+    async def _process_with_retries(self, batch: Sequence[Delivered], stop: stop_base = stop_never) -> None:
+        """Process the batch. While the store is unavailable, retry it and take no other messages."""
 
         async def attempt() -> None:
             try:
                 await self._handle(batch)
             except StoreAway as error:
-                self._unstored = batch
+                self._uncommitted_batch = batch
                 self.deliveries.fail(error)
                 log.warning("store_away", queue=self._settings.queue, waiting=len(batch), reason=str(error))
                 raise
             except Exception:
-                self._unstored = ()
+                self._uncommitted_batch = ()
                 raise
-            self._unstored = ()
+            self._uncommitted_batch = ()
             self.deliveries.advance()
 
-        if not self._unstored:  # setting up the retries takes time, and few batches need them
+        if not self._uncommitted_batch:  # Setting up the retries takes time, and few batches need them.
             with suppress(StoreAway):
                 await attempt()
                 return
         await retrying(StoreAway, stop=stop)(attempt)
 
     async def _wait_for_store(self) -> bool:
-        """Store the batch that an outage has left over. Return False if the consumer is halted first.
+        """Commit the batch that an outage interrupted, if there is one. Return False if the consumer is halted first.
 
-        RabbitMQ takes messages back after its consumer timeout, and gives them up after ten deliveries. So nothing is consumed
-        until the store works. Only the batch itself proves that: a full or locked database still answers a question.
+        RabbitMQ takes messages back after its consumer timeout, and dead-letters them after ten deliveries. So nothing is
+        consumed until the store works. Only committing the batch proves that, because a full or locked database still answers
+        queries.
         """
-        if self._unstored:
+        if self._uncommitted_batch:
             with suppress(StoreAway):
-                await self._until_stored(self._unstored, stop_when_event_set(cast("threading.Event", self._halted)))
-        return not self._unstored
+                when_halted = stop_when_event_set(cast("threading.Event", self._halted))
+                await self._process_with_retries(self._uncommitted_batch, when_halted)
+        return not self._uncommitted_batch
 
     async def _watch(self, connection: AbstractConnection) -> None:
         """Notice when the broker delivers nothing, although the connection works.
 
         Raises:
-            BrokerAway: it has messages for this consumer, or does not know it.
+            BrokerAway: the queue has messages while this consumer is idle, or the queue has no consumers.
         """
         silent_checks = 0
         while True:
@@ -291,26 +309,28 @@ class QueueConsumer(Consumer):
             self.other_readers = max((state.consumer_count or 0) - 1, 0)
             if self._idle.is_set() and state.message_count:
                 self.deliveries.wait("RabbitMQ does not deliver them.")
-            elif self._idle.is_set():  # no batch comes that could end the failure
+            elif self._idle.is_set():  # The queue is empty, so no batch will come that could clear an earlier failure.
                 self.deliveries.advance()
                 with suppress(StoreAway):
-                    await self._failures.clear(self._part)
-            silent_checks = silent_checks + 1 if state.message_count and self._idle.is_set() else 0
+                    await self._failures.clear(self._component)
+            is_starved = state.message_count and self._idle.is_set()
+            silent_checks = silent_checks + 1 if is_starved else 0
             if not state.consumer_count or silent_checks >= _SILENT_CHECKS_MAX:
                 log.error("consumer_gets_nothing", queue=self._settings.queue)
                 raise BrokerAway("The broker does not deliver to this consumer.")
 
 
 def _gather(batch: list[Delivered], buffer: asyncio.Queue[Delivered], limits: ConsumerSettings) -> None:
-    """Add the messages that have arrived, up to the limits."""
-    size = _unpacked_size(batch[0])
+    """Add messages that have already arrived to the batch, up to the limits."""
+    size = _measure_uncompressed(batch[0])
     while len(batch) < limits.batch_max and size < limits.batch_bytes and not buffer.empty():
         batch.append(buffer.get_nowait())
-        size += _unpacked_size(batch[-1])
+        size += _measure_uncompressed(batch[-1])
 
 
-def _unpacked_size(one: Delivered) -> int:
-    return unpacked_size(one.body, "" if one.whole else one.properties.get("content_encoding", ""))
+def _measure_uncompressed(delivery: Delivered) -> int:
+    is_truncated = delivery.whole is not None  # Only the beginning of an oversized body is kept.
+    return unpacked_size(delivery.body, "" if is_truncated else delivery.properties.get("content_encoding", ""))
 
 
 async def _refuse_delivery(message: DeliveredMessage) -> None:

@@ -1,4 +1,4 @@
-"""What a transaction leaves to do after its commit: the answers that skip the outbox, and the log."""
+"""The reply step: after a commit, send the replies that bypass the outbox table, and log the outcomes."""
 
 from __future__ import annotations
 
@@ -24,6 +24,8 @@ from workers.infrastructure.logs import places
 
 log = structlog.get_logger("pmp.process")
 
+_LOG_DELAY_SECONDS = 0.002
+
 
 @dataclass(slots=True)
 class Summary:
@@ -32,43 +34,43 @@ class Summary:
     outcomes: list[tuple[str, str]] = field(default_factory=list)
     """The kind and the outcome of each message, for the log."""
     has_new_work: bool = False
-    """Whether something is to be sent, or a deferred message is due."""
+    """Whether the relay has work: a message in the outbox, or a deferred message."""
     private_answers: list[tuple[HandlerContext[Any, Any], Mapping[str, JsonValue] | None]] = field(default_factory=list)
-    """The messages whose answers are sent right after the commit, with the result if it is known already."""
+    """The messages whose replies are never stored, each with its result, or with None if the reply policy builds it later."""
     unrecorded_answers: list[tuple[Envelope, str]] = field(default_factory=list)
-    """The answers to messages that leave no record. They are sent right after the commit, too."""
+    """The messages that skip the inbox, each with its reply as JSON."""
 
 
 async def send_replies(summary: Summary, store: Store, send: Callable[[Envelope, str], Awaitable[None]]) -> None:
-    """Send the answers that are stored nowhere. If one is lost, its sender repeats the message and gets a new one."""
+    """Send the replies that are never stored. If one is lost, the sender repeats its message and gets a new one."""
 
     async def reply(context: HandlerContext[Any, Any], result: Mapping[str, JsonValue] | None) -> None:
         policy = handlers()[context.envelope.kind].reply
-        with _logging_loss(context.envelope):
+        with _log_lost_reply(context.envelope):
             if result is None and (build_result := policy.build_result) is not None:
                 with long_reads(policy.is_slow(context.message)):
                     result = await store.read(lambda tx: build_result(replace(context, tx=tx)))
             await send(context.envelope, accepted(context.envelope, Done(result)))
 
-    if summary.private_answers:  # together, so that they wait for the store only once
+    if summary.private_answers:  # They run concurrently, so that they wait for the store only once.
         await asyncio.gather(*starmap(reply, summary.private_answers))
     for envelope, answer in summary.unrecorded_answers:
-        with _logging_loss(envelope):
+        with _log_lost_reply(envelope):
             await send(envelope, answer)
 
 
 def log_outcomes(summary: Summary) -> None:
-    """Write the log after the acknowledgement, which needs several turns of the loop."""
+    """Log the outcomes after a short delay. The acknowledgment, which takes several event loop iterations, goes out first."""
 
     def write() -> None:
-        for (kind, outcome), number in sorted(Counter(summary.outcomes).items()):
-            log.info("settled", kind=kind, outcome=outcome, messages=number)
+        for (kind, outcome), count in sorted(Counter(summary.outcomes).items()):
+            log.info("settled", kind=kind, outcome=outcome, messages=count)
 
-    asyncio.get_running_loop().call_later(0.002, write)
+    asyncio.get_running_loop().call_later(_LOG_DELAY_SECONDS, write)
 
 
 @contextmanager
-def _logging_loss(envelope: Envelope) -> Iterator[None]:
+def _log_lost_reply(envelope: Envelope) -> Iterator[None]:
     try:
         yield
     except Exception as error:  # noqa: BLE001 - the message is committed, so this must not look like its failure

@@ -1,6 +1,7 @@
-"""Where the messages of an attempt come from: the broker, the table of deferred messages, or the backlog.
+"""Where the messages of an attempt come from: the broker, the table of deferred messages, or the backlog table.
 
-A source claims its messages in the inbox, and removes its own rows in the same transaction.
+A source *claims* its messages by entering them in the inbox, the table that detects duplicates. It removes its own rows in the
+same transaction, so a message is never in both places or in neither.
 """
 
 from __future__ import annotations
@@ -20,28 +21,31 @@ from store.operations.overview import RETRIED
 
 
 class Source:
-    """The broker's first delivery, of which the store knows nothing. The other sources say how they differ from it."""
+    """A first delivery from the broker, which the store knows nothing about. The subclasses override what differs."""
 
     lost_attempts = 0
-    """How often the process ended during an attempt that the message had to itself."""
+    """How often the process crashed while it was processing this message alone."""
     is_first_outcome = True
     """Whether the inbox has no outcome yet. Then the message may skip it, or wait behind earlier ones."""
     follows_failure = True
     """Whether the earlier attempts failed. Otherwise the sender has been told that the message waits."""
     gives_up_at: datetime | None = None
+    """When a deferred message becomes a dead letter."""
     waits_for: str | None = None
+    """The prerequisite that a deferred message waits for."""
     is_ordered = False
+    """Whether later messages with the same prerequisite must wait behind this one."""
 
     def received_at_of(self, _key: Key) -> datetime | None:
-        """Return when a message arrived, unless all of the attempt arrived together."""
+        """Return when a message arrived, or None if all messages of the attempt arrived together."""
         return None
 
     async def is_from_before_upgrade(self, _store: Store) -> bool:
-        """Tell whether a release without today's sealing of secrets accepted the message."""
+        """Return whether the message was received by an earlier release, which encrypted secrets differently."""
         return False
 
     async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed | None:
-        """Reserve the messages in the inbox. Return None if another process has them now."""
+        """Enter the messages in the inbox, and return the sequence numbers of the new ones. None if another process has them."""
         return await inbox.claim_all(tx, envelopes, now) if envelopes else Claimed({})
 
     async def end_attempt(self, tx: Transaction, key: Key) -> None:
@@ -53,22 +57,22 @@ class Source:
 
 @dataclass
 class Redelivery(Source):
-    """A delivery whose attempts the store counts."""
+    """A redelivered message, whose attempts are counted in the store."""
 
     lost_attempts: int
 
     async def end_attempt(self, tx: Transaction, key: Key) -> None:
-        """Implement ``Source.end_attempt``."""
+        """Close the attempt in the log that operators see."""
         await attempt_log.end(tx, key)
 
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
-        """Implement ``Source.finish``."""
+        """Delete the attempt counters."""
         for envelope in envelopes:
             await inbox.forget_attempts(tx, envelope)
 
 
 class BacklogTurn(Redelivery):
-    """Messages that waited in the backlog."""
+    """A leased batch (a ``Turn``) of one sender's messages from the backlog."""
 
     def __init__(self, turn: Turn) -> None:
         # As in the broker, the first attempt does not count: it was shared with other messages.
@@ -76,11 +80,11 @@ class BacklogTurn(Redelivery):
         self._turn = turn
 
     def received_at_of(self, key: Key) -> datetime:
-        """Implement ``Source.received_at_of``."""
+        """Return the time of receipt that the backlog has stored."""
         return self._turn.messages[key].received_at
 
     async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
-        """Implement ``Source.claim``."""
+        """Move the messages from the backlog to the inbox."""
         claimed = await inbox.claim_all(tx, envelopes, now)
         await backlog.hand_over(tx, self._turn, [envelope.key for envelope in envelopes], claimed)
         return claimed
@@ -93,22 +97,25 @@ class DeferredRow(Redelivery):
 
     def __init__(self, row: Deferred) -> None:
         super().__init__(row.lost_attempts)
-        self._row, self.follows_failure = row, row.code in RETRIED
-        self.gives_up_at, self.waits_for, self.is_ordered = row.gives_up_at, row.waits_for, row.is_ordered
+        self._row = row
+        self.follows_failure = row.code in RETRIED
+        self.gives_up_at = row.gives_up_at
+        self.waits_for = row.waits_for
+        self.is_ordered = row.is_ordered
 
     async def is_from_before_upgrade(self, store: Store) -> bool:
-        """Implement ``Source.is_from_before_upgrade``."""
+        """Compare the message's sequence number with the last one before the upgrade."""
         return self._row.seq <= await store.read(inbox.last_before_upgrade)
 
     async def claim(self, tx: Transaction, _envelopes: Sequence[Envelope], now: datetime) -> Claimed | None:
-        """Implement ``Source.claim``."""
+        """Lock the deferred row, and reset the existing inbox row to the state of a newly claimed one."""
         if not await deferred.lock(tx, self._row):
             return None
         await inbox.settle(tx, self._row.seq, "done", None, now)
         claimed = Claimed({self._row.envelope.key: self._row.seq})
-        claimed.anyone_waits = True
+        claimed.anyone_waits = True  # Other deferred messages may be waiting behind this one.
         return claimed
 
     async def finish(self, tx: Transaction, _envelopes: Sequence[Envelope]) -> None:
-        """Implement ``Source.finish``."""
+        """Delete the deferred row, unless this attempt has deferred the message again."""
         await deferred.remove(tx, self._row)

@@ -1,7 +1,7 @@
-"""Notice queues whose messages grow old, and say why.
+"""Detect stalled queues, and raise an operator alert that names the cause.
 
-AMQP tells neither the age of a message nor what is unacknowledged, so each consumer tells what it sees. Time is counted in
-checks, so a clock that jumps raises no alert.
+AMQP reveals neither the age of a message nor what is unacknowledged, so each consumer reports its own progress. Time is measured
+by counting the periodic checks, so a clock that jumps raises no alert.
 """
 
 from __future__ import annotations
@@ -21,39 +21,47 @@ from workers.infrastructure.logs import place_of
 from workers.infrastructure.service_loop import Failures
 
 _CHECKS_WITH_CAUSE: Final = 3
-"""These span 40 s, which is more than between two heartbeats. The alert comes one check later."""
+"""A queue is stalled after this many checks. They span 40 s, more than a heartbeat. The alert comes one check later."""
 _CHECKS_WITHOUT_CAUSE: Final = 4
-"""A batch that nothing hinders may just be large."""
+"""The same if no cause is known. It is higher, because the batch may just be large."""
 
 
 @dataclass(slots=True)
 class Progress:
-    """Whether messages wait for a consumer, and what hinders it."""
+    """Whether messages are waiting for a consumer, and what is blocking it."""
 
     is_waiting: bool = False
     cause: str = ""
     is_store_full: bool = False
     checks: int = 0
-    """How many checks have seen messages wait since the last step forward."""
+    """How many checks have found messages waiting since the consumer last made progress."""
 
     def advance(self) -> None:
-        """Note that a batch is done, or that nothing waits."""
-        self.is_waiting, self.cause, self.is_store_full, self.checks = False, "", False, 0
+        """Record that a batch is done, or that nothing is waiting."""
+        self.is_waiting = False
+        self.cause = ""
+        self.is_store_full = False
+        self.checks = 0
 
     def wait(self, cause: str) -> None:
-        """Note what messages wait for, in a sentence without values."""
-        self.is_waiting, self.cause, self.is_store_full = True, cause, False
+        """Record why messages are waiting. The sentence must not contain data from a message."""
+        self.is_waiting = True
+        self.cause = cause
+        self.is_store_full = False
 
     def fail(self, error: BaseException) -> None:
-        """Note the error that keeps messages waiting. Only our own errors have texts without values."""
+        """Record the error that blocks the consumer. Only the texts of our own errors are known to be free of message data."""
         self.wait(str(error) if isinstance(error, PmpError) else f"{type(error).__name__} at {place_of(error)}")
         self.is_store_full = isinstance(error, StoreFull) or isinstance(error.__cause__, StoreFull)
 
 
-class _Watched(Protocol):
+class _WatchedConsumer(Protocol):
     deliveries: Progress
+    """The progress of the queue in the broker."""
     turns: Progress
+    """The progress of the queue's backlog in the store."""
     other_readers: int
+    """How many other consumers the queue has."""
 
     @property
     def queue(self) -> str: ...
@@ -65,43 +73,48 @@ class _Watched(Protocol):
 @dataclass(frozen=True, slots=True)
 class _Sample:
     other_readers: Mapping[str, int]
-    beats: Mapping[str, datetime]
-    """The last heartbeat of each worker."""
+    """How many other consumers each queue had at one check."""
+    heartbeats: Mapping[str, datetime]
+    """The time of each worker's last heartbeat."""
 
 
 @dataclass(slots=True)
 class StallCheck:
-    """Checks the consumers of a process. ``failures`` takes the results to the store."""
+    """Checks the consumers of a process. ``failures`` stores each result, and a result of None clears the alert."""
 
-    consumers: Sequence[_Watched]
+    consumers: Sequence[_WatchedConsumer]
     failures: Failures
     _samples: deque[_Sample] = field(default_factory=lambda: deque(maxlen=_CHECKS_WITH_CAUSE))
     management: Management | None = None
-    """Tells whether a RabbitMQ node is down. Without it, that cannot be told from an unknown reader."""
+    """RabbitMQ's management API. Without it, a node that is down cannot be distinguished from an unknown consumer."""
 
     async def run_once(self) -> int:
-        """Check once. Return 0, because there is never more to do."""
-        faults: dict[str, str | None] = dict.fromkeys(consumer.queue for consumer in self.consumers)
-        why_full = None
+        """Check once. Return 0, so that the service loop sleeps."""
+        stall_by_queue: dict[str, str | None] = dict.fromkeys(consumer.queue for consumer in self.consumers)
+        disk_failure = None
         for consumer in self.consumers:
             for progress in (consumer.turns, consumer.deliveries):
-                progress.checks = progress.checks + 1 if progress.is_waiting and not consumer.is_paused else 0
-                if progress.is_store_full and progress.checks:
-                    why_full = f"The disk of the database is full. {progress.cause.removesuffix('.')}"
-                elif progress.checks >= (_CHECKS_WITH_CAUSE if progress.cause else _CHECKS_WITHOUT_CAUSE):
-                    cause = progress.cause.removesuffix(".") or "A worker does not finish its batch"
-                    faults[consumer.queue] = f"Messages in {consumer.queue} are not handled. {cause}"
-        for queue, reader_fault in (await self._check_readers()).items():
-            faults[queue] = faults[queue] or reader_fault
-        await self.failures.report(AlertKey("disk_full", "database", self.failures.machine).text, why_full)
-        for queue, fault in faults.items():
-            await self.failures.report(AlertKey("queue_stalled", queue, self.failures.machine).text, fault)
+                is_blocked = progress.is_waiting and not consumer.is_paused
+                progress.checks = progress.checks + 1 if is_blocked else 0
+                if progress.is_store_full and is_blocked:
+                    disk_failure = f"The disk of the database is full. {progress.cause.removesuffix('.')}"
+                elif stall := _describe_stall(consumer.queue, progress):
+                    stall_by_queue[consumer.queue] = stall
+        unknown_readers = await self._check_readers()
+        for queue, description in unknown_readers.items():
+            stall_by_queue[queue] = stall_by_queue[queue] or description
+        machine = self.failures.machine
+        await self.failures.report(AlertKey("disk_full", "database", machine).text, disk_failure)
+        for queue, stall in stall_by_queue.items():
+            await self.failures.report(AlertKey("queue_stalled", queue, machine).text, stall)
         return 0
 
     async def _check_readers(self) -> dict[str, str]:
         """Return a sentence for each queue that has an unknown reader."""
         readers = {
-            each.queue: each.other_readers for each in self.consumers if each.other_readers and not each.is_paused
+            consumer.queue: consumer.other_readers
+            for consumer in self.consumers
+            if consumer.other_readers and not consumer.is_paused
         }
         is_node_down = await self._is_node_down() if readers else False
         if not readers or is_node_down:
@@ -111,7 +124,7 @@ class StallCheck:
         other_cause = ", or a RabbitMQ node is down" if is_node_down is None else ""
         return {
             queue: f"Messages in {queue} go to a reader that is not a running worker{other_cause}"
-            for queue in await self._read_by_strangers(readers)
+            for queue in await self._find_queues_with_unknown_readers(readers)
         }
 
     async def _is_node_down(self) -> bool | None:
@@ -126,14 +139,32 @@ class StallCheck:
             return None
         return None if stopped_nodes is None else bool(stopped_nodes)
 
-    async def _read_by_strangers(self, readers: Mapping[str, int]) -> list[str]:
-        """Return the queues that had more readers than the site had workers, such as a frozen one or somebody's script."""
+    async def _find_queues_with_unknown_readers(self, readers: Mapping[str, int]) -> list[str]:
+        """Return the queues that had more consumers than the site had live workers, in each of the last checks.
+
+        The extra consumer may be a frozen worker or somebody's script. ``readers`` counts each queue's consumers without ours.
+        """
         since = self.failures.clock() - DAY
         processes = await self.failures.store.read(lambda tx: flow.processes(tx, since=since))
-        self._samples.append(_Sample(readers, {each.machine: each.seen_at for each in processes if each.queues}))
-        workers = len(self._samples[-1].beats.items() - self._samples[0].beats.items())
-        if len(self._samples) < _CHECKS_WITH_CAUSE or not workers:  # If not even we could write, nobody could.
+        heartbeats = {process.machine: process.seen_at for process in processes if process.queues}
+        self._samples.append(_Sample(readers, heartbeats))
+        # A worker is live if its heartbeat has changed since the oldest sample. This count includes our own process.
+        live_workers = len(heartbeats.items() - self._samples[0].heartbeats.items())
+        if len(self._samples) < _CHECKS_WITH_CAUSE:
+            return []
+        if not live_workers:  # Not even this process could write its heartbeat, so the count means nothing.
             return []
         return [
-            queue for queue in readers if all(each.other_readers.get(queue, 0) >= workers for each in self._samples)
+            queue
+            for queue in readers
+            if all(sample.other_readers.get(queue, 0) >= live_workers for sample in self._samples)
         ]
+
+
+def _describe_stall(queue: str, progress: Progress) -> str | None:
+    """Return the text of the alert, or None if the messages have not waited long enough."""
+    checks_needed = _CHECKS_WITH_CAUSE if progress.cause else _CHECKS_WITHOUT_CAUSE
+    if progress.checks < checks_needed:
+        return None
+    cause = progress.cause.removesuffix(".") or "A worker does not finish its batch"
+    return f"Messages in {queue} are not handled. {cause}"

@@ -1,4 +1,4 @@
-"""Count a time-out of the database as a failure of the message that ran alone."""
+"""Count a timeout of the database as a failure of the message that ran alone."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Answer the kinds that a portal sends before every page. They get no row in the inbox, the outbox or the audit trail.
+"""Handle the kinds that a portal sends before every page. They get no row in the inbox, the outbox or the audit trail.
 
-Such a message may be handled twice or lose its answer, and nobody is harmed. Only one that fails takes the usual path.
+It does no harm if such a message is handled twice or loses its reply. Only one that fails takes the usual path.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ def split_unrecorded(
     messages: Sequence[PreparedMessage], source: Source
 ) -> tuple[list[PreparedMessage], list[PreparedMessage]]:
     """Return the messages that enter the inbox, and those that skip it."""
-    recorded, unrecorded = list[PreparedMessage](), list[PreparedMessage]()
+    recorded: list[PreparedMessage] = []
+    unrecorded: list[PreparedMessage] = []
     for message in messages:
         if source.is_first_outcome and message.decision is None and is_unrecorded(message.envelope.kind):
             unrecorded.append(message)
@@ -39,20 +40,28 @@ def split_unrecorded(
 async def answer_unrecorded(
     tx: Transaction, one: PreparedMessage, programme: Programme, now: datetime, summary: Summary
 ) -> None:
-    """Run the handler, and add its answer to the summary."""
+    """Run the handler of one message, and add its reply to the summary, which is sent after the commit."""
     envelope = one.envelope
     assert one.message is not None
     context = HandlerContext(
-        tx=tx, programme=programme, now=now, message=one.message, prepared=one.prepared, envelope=envelope, seq=0,
+        tx=tx,
+        programme=programme,
+        now=now,
+        message=one.message,
+        prepared=one.prepared,
+        envelope=envelope,
+        seq=0,  # The message has no row in the inbox.
         received_at=now,
-    )  # fmt: skip
+    )
     (outcome,) = await handlers()[envelope.kind].handle_all([context])
     if isinstance(outcome, Defer) or context.outgoing:
         raise RuntimeError(f"{envelope.kind} leaves no record, so it can neither wait nor send anything.")
     if isinstance(outcome, Done):
-        state, answer = "done", answers.accepted(envelope, outcome)
+        state = "done"
+        reply = answers.accepted(envelope, outcome)
     else:
-        state, answer = "refused", answers.rejected(envelope, "refused", outcome)
+        state = "refused"
+        reply = answers.rejected(envelope, "refused", outcome)
     summary.outcomes.append((envelope.kind, state))
     if envelope.reply_to:
-        summary.unrecorded_answers.append((envelope, answer))
+        summary.unrecorded_answers.append((envelope, reply))

@@ -352,7 +352,7 @@ async def test_rule_42_a_consumer_in_any_program_stores_how_far_it_has_read(star
     consumer = ReportConsumer("", ConsumerSettings(QUEUE), worker.reception, worker.turns, failures, reads_alone=True)
 
     async def find_queue_empty(self):
-        self._read_to = clock()
+        self._checkpoint = clock()
         async with asyncio.timeout(5):
             while not await worker.store.read(unprocessed.marks):
                 await asyncio.sleep(0.01)
