@@ -1,1 +1,1 @@
-"""Send e-mails, events and answers."""
+"""The relay sends what committed transactions have left in the outbox table: emails, events and replies."""

@@ -1,4 +1,8 @@
-"""Store which e-mails were handed over to the mail server, and their results, in groups."""
+"""Record in the outbox table which emails were handed over to the mail server, and their results, with group commit.
+
+A *mark* is committed just before an email's final SMTP step, so that after a crash we know that it may have been sent. To
+*settle* an email is to store its result. Emails are identified by their row numbers in the outbox (``no``).
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ log = structlog.get_logger("pmp.sending")
 
 
 class LeaseLost(PmpError):
-    """The lease has ended, so another process may send the e-mail."""
+    """The lease has ended, so another process may send the email."""
 
 
 @dataclass(slots=True)
@@ -28,16 +32,19 @@ class _Group:
     """The changes of one transaction."""
 
     marks: dict[int, asyncio.Future[datetime | None]] = field(default_factory=dict)
+    """The emails to mark. Each future gets the new end of the lease, or None if the lease was lost."""
     outcomes: list[SendingOutcome] = field(default_factory=list)
     released: list[int] = field(default_factory=list)
-    acquitted: list[SendingOutcome] = field(default_factory=list)
+    """The emails that were not sent and are given back."""
+    corrections: list[SendingOutcome] = field(default_factory=list)
+    """New results for emails that were wrongly blamed for a site-wide refusal."""
 
 
 class HandoverLog:
-    """Stores marks and results at once. While one transaction commits, the next changes gather. So connections share an fsync.
+    """Writes marks and results. While one transaction commits, the next changes accumulate, so SMTP connections share an fsync.
 
-    A connection gives the result of an e-mail before it asks for the next mark. One transaction holds both. So a killed process
-    leaves at most one e-mail for each connection without a known result.
+    A connection reports the result of an email before it requests the next mark, so the result is never committed later than that
+    mark. A killed process therefore leaves at most one email per connection without a known result.
     """
 
     def __init__(self, store: Store, leased_by: str, lease: timedelta, clock: Callable[[], datetime]) -> None:
@@ -47,18 +54,19 @@ class HandoverLog:
         self._clock = clock
         self._group = _Group()
         self._held: set[int] = set()
+        """The emails whose leases are being renewed."""
         self._committing: asyncio.Task[PmpError | None] | None = None
 
     def hold(self, numbers: Iterable[int]) -> None:
-        """Remember the leased e-mails. ``renewing`` keeps their leases until each is settled or released."""
+        """Remember the leased emails. ``renewing`` keeps their leases until each is settled or released."""
         self._held = set(numbers)
 
     async def mark(self, number: int) -> None:
-        """Mark an e-mail as handed over and renew its lease. Return after the commit.
+        """Mark an email as handed over and renew its lease. Return after the commit.
 
         Raises:
-            LeaseLost: another process may have the e-mail, so do not send it.
-            StoreAway: the mark may be missing. Do not send the e-mail.
+            LeaseLost: another process may have the email, so do not send it.
+            StoreAway: the mark may be missing. Do not send the email.
         """
         marked = asyncio.get_running_loop().create_future()
         self._group.marks[number] = marked
@@ -68,17 +76,17 @@ class HandoverLog:
             raise LeaseLost("The lease of this mail has ended.")
 
     def settle(self, outcome: SendingOutcome, acquitted: Iterable[SendingOutcome] = ()) -> None:
-        """Store the result of an e-mail with the next group. ``written`` waits for it.
+        """Store the result of an email with the next group. ``written`` waits for it.
 
-        ``acquitted`` replace the results of earlier e-mails, which this result shows to be wrong.
+        ``acquitted`` has corrected results for earlier emails, which were wrongly blamed for a site-wide refusal.
         """
         self._group.outcomes.append(outcome)
-        self._group.acquitted += acquitted
+        self._group.corrections += acquitted
         self._held.discard(outcome.no)
         self._commit_soon()
 
     def release(self, numbers: Iterable[int]) -> None:
-        """Give e-mails back that were not sent. They are due again at once."""
+        """Give emails back that were not sent. They are due again at once."""
         numbers = list(numbers)
         self._group.released += numbers
         self._held.difference_update(numbers)
@@ -99,15 +107,16 @@ class HandoverLog:
                 raise error
 
     async def renewing(self) -> None:
-        """Renew the leases until cancelled. So no other process sends the same e-mails while the mail server is slow."""
+        """Renew the leases until canceled. So no other process sends the same emails while the mail server is slow."""
         while True:
             await asyncio.sleep(self._lease.total_seconds() / 3)
             until = self._clock() + self._lease
             numbers = tuple(self._held)
-            with suppress(Transient):  # try again next time; each mark checks its lease
-                await self._store.write(
-                    lambda tx, numbers=numbers, until=until: outbox.renew_all(tx, numbers, self._leased_by, until)  # type: ignore[misc]
-                )
+            with suppress(Transient):  # The next round tries again, and each mark checks its own lease.
+                await self._renew(numbers, until)
+
+    async def _renew(self, numbers: tuple[int, ...], until: datetime) -> None:
+        await self._store.write(lambda tx: outbox.renew_all(tx, numbers, self._leased_by, until))
 
     def _is_committing(self) -> bool:
         return self._committing is not None and not self._committing.done()
@@ -117,42 +126,48 @@ class HandoverLog:
             self._committing = asyncio.create_task(self._commit())
 
     async def _commit(self) -> PmpError | None:
+        """Write groups until nothing is pending. After an error, continue only if a sender is waiting for a mark."""
         while True:
-            group, self._group = self._group, _Group()
+            group = self._group
+            self._group = _Group()
             error = await self._write(group)
-            if error is not None:  # keep the results; marks are requested again
-                self._group.outcomes[:0] = group.outcomes
-                self._group.released[:0] = group.released
-                self._group.acquitted[:0] = group.acquitted
-            gathered = self._group
-            if not gathered.marks and (error is not None or not (gathered.outcomes or gathered.released)):
+            pending = self._group
+            if error is not None:  # Put the results back in front. The senders request their marks again.
+                pending.outcomes[:0] = group.outcomes
+                pending.released[:0] = group.released
+                pending.corrections[:0] = group.corrections
+            if pending.marks:
+                continue
+            has_results = pending.outcomes or pending.released
+            if error is not None or not has_results:
                 return error
 
     async def _write(self, group: _Group) -> PmpError | None:
+        """Commit one group, and wake the senders that wait for its marks. Return the store's error, if there is one."""
         now = self._clock()
         until = now + self._lease
 
-        async def unit(tx: Transaction) -> set[int]:
+        async def write_group(tx: Transaction) -> set[int]:
             await outbox.settle_all(tx, group.outcomes, self._leased_by, now)
-            await outbox.acquit_all(tx, group.acquitted)
+            await outbox.acquit_all(tx, group.corrections)
             await outbox.release_all(tx, group.released, self._leased_by)
             return await outbox.hand_over_all(tx, tuple(group.marks), self._leased_by, until)
 
         try:
-            held = await self._store.write(unit)
+            still_leased = await self._store.write(write_group)
         except PmpError as error:
             for marked in group.marks.values():
                 if not marked.done():
                     marked.set_exception(error)
             return error
         else:
-            count_left("mail", (one.state for one in group.outcomes))
+            count_left("mail", (outcome.state for outcome in group.outcomes))
             for number, marked in group.marks.items():
                 if not marked.done():
-                    marked.set_result(until if number in held else None)
+                    marked.set_result(until if number in still_leased else None)
         finally:
-            for marked in group.marks.values():  # after a bug in the store no sender may wait for ever
+            for marked in group.marks.values():  # Even after a bug in the store, no sender may wait forever.
                 marked.cancel()
-        for one in group.outcomes:
-            log.info("mail_settled", outbox=one.no, state=one.state)
+        for outcome in group.outcomes:
+            log.info("mail_settled", outbox=outcome.no, state=outcome.state)
         return None

@@ -1,4 +1,4 @@
-"""Tell when the secret link in an e-mail stops working (rules 13, 22, 36)."""
+"""Detect emails in the outbox whose secret link has expired before they could be sent (rules 13, 22, 36)."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from store.messaging.outbox import LeasedMessage
 
 
 def has_expired_link(mail: LeasedMessage, policy: Policy, now: datetime) -> bool:
-    """Return whether the e-mail brings a link that no longer works."""
+    """Return whether the email brings a link that no longer works."""
     match mail.name:
         case "account.password_reset" | "account.entry_link":
-            minutes = policy.reset_minutes
+            default_minutes = policy.reset_minutes
         case "account.email_change_confirm":
-            minutes = policy.address_change_hours * 60
+            default_minutes = policy.address_change_hours * 60
         case "registration.received" | "registration.email_verification":
-            minutes = policy.verification_hours * 60
+            default_minutes = policy.verification_hours * 60
         case _:
             return False
-    with suppress(ValueError, AttributeError):  # rendering reports a damaged row
-        facts = mail.facts
-        promised = facts.get("minutes_valid")
-        life = timedelta(minutes=promised if isinstance(promised, int) else minutes)
-        return facts.get("link") is not None and now >= mail.created_at + life
+    with suppress(ValueError, AttributeError):  # A damaged row is reported when it is rendered.
+        template_variables = mail.facts
+        stated_minutes = template_variables.get("minutes_valid")
+        lifetime = timedelta(minutes=stated_minutes if isinstance(stated_minutes, int) else default_minutes)
+        return template_variables.get("link") is not None and now >= mail.created_at + lifetime
     return False

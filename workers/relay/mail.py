@@ -1,4 +1,9 @@
-"""Send the e-mails of the outbox: lease, render, mark as handed over, send, store the result."""
+"""Send the emails in the outbox table: lease them, render them, mark them as handed over, send them and store the results.
+
+A *notice* is one outbox row, with a template (``name``), its variables (``facts``) and a row number (``no``). Several notices to
+one recipient may be combined into one email. An email is *handed over* just before the final SMTP step, so that after a crash we
+know which emails may have been sent. To *settle* a notice is to store its result and end its lease.
+"""
 
 from __future__ import annotations
 
@@ -33,96 +38,116 @@ from workers.relay.throttling import Pace, jittered
 
 log = structlog.get_logger("pmp.sending")
 
-_PAUSES_MINUTES = (1, 5, 15, 30, 60, 120, 240)  # RFC 5321 4.5.4.1: soon at least 30 minutes, for four to five days
-_LEASED_MAX, _LEASED_THROTTLED_MAX = 400, 100
+_RETRY_DELAYS_MINUTES = (1, 5, 15, 30, 60, 120, 240)
+"""The delay after each failed attempt. RFC 5321 4.5.4.1 recommends at least 30 minutes, for four to five days."""
+_DEFAULT_DEADLINE_DAYS = 5
+_REASON_CHARS_MAX = 200
+_LEASED_MAX = 400
+_LEASED_THROTTLED_MAX = 100
 _IN_WORK_MAX = 32
+"""The upper limit for concurrent sends."""
 _BATCH_SECONDS = 10.0
-"""Then the rest goes back to the outbox, so that a stopping process ends in time."""
-_AWAY_MAX = 8
-"""After so many e-mails in a row without a connection the rest is not tried. Each would wait for the same time-out."""
-_AWAITED = frozenset({"registration.email_verification", "administrators.test_message"})
-"""Somebody waits for these notices. They come first like urgent ones, but the limits for a recipient apply."""
-_LOOK_SECONDS = 0.05
-"""How often a relay that is sending looks for urgent e-mails."""
+"""After this time the rest of a batch goes back to the outbox, so that a stopping process ends in time."""
+_CONNECTION_FAILURES_MAX = 8
+"""After this many consecutive connection failures, the rest is not tried. Each email would wait for the same timeout."""
+_AWAITED_TEMPLATES = frozenset({"registration.email_verification", "administrators.test_message"})
+"""A user is waiting for these emails. They have priority like urgent ones, but per-recipient limits still apply."""
+_URGENT_POLL_SECONDS = 0.05
+"""How often a relay that is sending polls for urgent emails."""
 _SLEEP_MAX_SECONDS = 1.0
-"""A longer rest is left to the caller, which asks again every second."""
+"""A longer backoff is left to the service loop, which calls again every second."""
 
 
 @dataclass(slots=True)
 class _Batch:
-    """The leased e-mails that are not in work yet, the urgent ones first. Notices that become one e-mail are together."""
+    """The leased emails that have not been started yet, urgent ones first. Each email is a sequence of one or more notices."""
 
     waiting: deque[Sequence[LeasedMessage]]
-    until_seconds: float
-    away: int = 0
+    deadline: float
+    """The event loop's time after which no email is started."""
+    connection_failures: int = 0
+    """The number of consecutive emails for which the mail server did not respond."""
     is_misconfigured: bool = False
     skipped: list[Sequence[LeasedMessage]] = field(default_factory=list)
-    one_ended: asyncio.Event = field(default_factory=asyncio.Event)
+    send_finished: asyncio.Event = field(default_factory=asyncio.Event)
     nothing_to_start: asyncio.Event = field(default_factory=asyncio.Event)
 
     def has_next(self) -> bool:
-        """Return False if no e-mail is left, the time is over or the mail server does not work."""
-        late = asyncio.get_running_loop().time() >= self.until_seconds
-        return bool(self.waiting) and not (late or self.is_misconfigured or self.away >= _AWAY_MAX)
+        """Return False if no email is left, the time is up or the mail server does not work."""
+        is_late = asyncio.get_running_loop().time() >= self.deadline
+        is_server_unusable = self.is_misconfigured or self.connection_failures >= _CONNECTION_FAILURES_MAX
+        return bool(self.waiting) and not is_late and not is_server_unusable
+
+    @property
+    def next_template(self) -> str:
+        """Return the template name of the next email."""
+        next_email = self.waiting[0]
+        return next_email[0].name
 
     def stop(self) -> None:
-        """Start no other e-mail."""
-        self.until_seconds = 0.0
+        """Start no more emails."""
+        self.deadline = 0.0
 
-    def skip(self, names: Collection[str]) -> None:
-        """Leave out the next e-mails with these names."""
-        while self.waiting and self.waiting[0][0].name in names:
+    def skip(self, templates: Collection[str]) -> None:
+        """Skip the next emails for as long as they use one of these templates."""
+        while self.waiting and self.next_template in templates:
             self.skipped.append(self.waiting.popleft())
 
-    def note(self, sent: Sent) -> None:
-        """Remember whether the mail server works."""
-        self.away = self.away + 1 if isinstance(sent, Temporary) and sent.code is None else 0
+    def record_result(self, sent: Sent) -> None:
+        """Track whether the mail server works."""
+        is_unreachable = isinstance(sent, Temporary) and sent.code is None
+        self.connection_failures = self.connection_failures + 1 if is_unreachable else 0
         self.is_misconfigured |= isinstance(sent, ServerMisconfigured)
 
 
 @dataclass(slots=True)
 class MailSender:
-    """Sends the e-mails that are due."""
+    """Sends the emails that are due."""
 
     store: Store
     renderer: Renderer
     transport: Transport
     clock: Callable[[], datetime]
     leased_by: str
+    """This process's name on its leases."""
     lease_seconds: float
     rules: RecipientRules = field(default_factory=RecipientRules)
     open_links: Callable[[Mapping[str, JsonValue]], dict[str, JsonValue]] = dict
-    """Adds the secrets of links to the facts, in memory only (rule 38)."""
+    """Adds the secret tokens of links to the template variables, in memory only (rule 38)."""
     connections: int = 16
-    """The most e-mails in work at once. More would queue in the transport, ahead of an urgent one."""
+    """The maximum number of concurrent sends. More would queue in the transport, ahead of an urgent one."""
     policy: Policy = field(default_factory=Policy)
     """Says how long links work, and which reminders are still true."""
     handovers: HandoverLog = field(init=False)
+    """Writes handover marks and results to the outbox, with group commit."""
     _pace: Pace = field(init=False)
+    """Adapts the concurrency and the backoff to the mail server."""
     _refusals: Refusals = field(init=False, default_factory=Refusals)
-    _first: frozenset[str] = field(init=False)
+    _priority_templates: frozenset[str] = field(init=False)
 
     def __post_init__(self) -> None:
         lease = timedelta(seconds=self.lease_seconds)
         self.handovers = HandoverLog(self.store, self.leased_by, lease, self.clock)
         self._pace = Pace(min(self.connections, _IN_WORK_MAX))
-        self._first = self.renderer.urgent | self.rules.urgent | _AWAITED
+        self._priority_templates = self.renderer.urgent | self.rules.urgent | _AWAITED_TEMPLATES
 
     async def run_once(self) -> int:
-        """Send the e-mails that are due. Return how many were leased: none while the mail server wants us to wait.
+        """Send the emails that are due. Return how many were leased, which is 0 while we back off from the mail server.
 
         Raises:
             StoreAway: the leases end by themselves.
-            MailerMisconfigured: login, TLS or sender address is wrong. No e-mail has lost an attempt.
+            MailerMisconfigured: login, TLS or sender address is wrong. No email has lost an attempt.
         """
-        await self.handovers.written()  # results that could not be stored last time, before their leases end
-        if (rest_seconds := self._pace.rest_seconds(self.clock())) > _SLEEP_MAX_SECONDS:
+        await self.handovers.written()  # Store any results left over from the last call before their leases expire.
+        backoff_seconds = self._pace.rest_seconds(self.clock())
+        if backoff_seconds > _SLEEP_MAX_SECONDS:
             return 0
-        await asyncio.sleep(rest_seconds)
+        await asyncio.sleep(backoff_seconds)
         self._pace.rests_until = None
         now = self.clock()
         await self.store.write(lambda tx: outbox.expire_leases(tx, now))
         await self._resend_or_hold(now)
+        lease_limit = _LEASED_THROTTLED_MAX if self._pace.has_rested_lately(now) else _LEASED_MAX
         leased = await self.store.write(
             lambda tx: lease_mails(
                 tx,
@@ -130,8 +155,8 @@ class MailSender:
                 now=now,
                 leased_until=now + timedelta(seconds=self.lease_seconds),
                 leased_by=self.leased_by,
-                most=_LEASED_THROTTLED_MAX if self._pace.has_rested_lately(now) else _LEASED_MAX,
-                first=self._first,
+                most=lease_limit,
+                first=self._priority_templates,
             )
         )
         if leased:
@@ -139,21 +164,20 @@ class MailSender:
         return len(leased)
 
     async def _send_all(self, leased: Sequence[LeasedMessage]) -> None:
-        """Send each e-mail or release it. Raise a failure after the other e-mails in work have ended."""
-        self.handovers.hold(one.no for one in leased)
-        in_time = self._worth_sending(leased)
-        in_time.sort(key=lambda one: (one.name not in self._first, one.due_at or one.created_at))
-        batch = _Batch(deque(self._group_by_list(in_time)), asyncio.get_running_loop().time() + _BATCH_SECONDS)
+        """Send each email or release its lease. A failure is raised only after the other running sends have ended."""
+        self.handovers.hold(notice.no for notice in leased)
+        batch = self._build_batch(leased)
         renewing = asyncio.create_task(self.handovers.renewing())
         try:
-            senders = (self._send_from(batch) for _ in range(min(self._pace.most, len(batch.waiting))))
-            ended = await asyncio.gather(*senders, self._yield_to_urgent(batch), return_exceptions=True)
+            concurrency = min(self._pace.most, len(batch.waiting))
+            senders = (self._run_sender(batch) for _ in range(concurrency))
+            failures = await asyncio.gather(*senders, self._yield_to_urgent(batch), return_exceptions=True)
         except asyncio.CancelledError:
             with suppress(Transient):
-                await self._end(renewing, batch)
+                await self._close_batch(renewing, batch)
             raise
-        await self._end(renewing, batch)
-        for failure in ended:
+        await self._close_batch(renewing, batch)
+        for failure in failures:
             if failure is not None:
                 raise failure
         if batch.is_misconfigured:
@@ -161,68 +185,82 @@ class MailSender:
                 "The mail server refuses the login, TLS or the sender address. See `pmp outbox list`."
             )
 
-    async def _end(self, renewing: asyncio.Task[None], batch: _Batch) -> None:
+    def _build_batch(self, leased: Sequence[LeasedMessage]) -> _Batch:
+        """Group the notices that are still worth sending into emails: those with priority first, then the oldest."""
+        notices = self._drop_outdated(leased)
+        notices.sort(
+            key=lambda notice: (notice.name not in self._priority_templates, notice.due_at or notice.created_at)
+        )
+        emails = deque(self._group_by_list(notices))
+        return _Batch(emails, deadline=asyncio.get_running_loop().time() + _BATCH_SECONDS)
+
+    async def _close_batch(self, renewing: asyncio.Task[None], batch: _Batch) -> None:
+        """Release the emails that were not started, and wait until all results are committed."""
         renewing.cancel()
-        self.handovers.release(one.no for notices in (*batch.skipped, *batch.waiting) for one in notices)
+        unsent_emails = (*batch.skipped, *batch.waiting)
+        self.handovers.release(notice.no for email in unsent_emails for notice in email)
         await self.handovers.written()
 
     async def _yield_to_urgent(self, batch: _Batch) -> None:
-        """Stop the batch when an urgent e-mail is due. The next batch begins with it."""
+        """Stop the batch when an urgent email is due. The next batch begins with it."""
         while batch.has_next():
             with suppress(TimeoutError):
-                async with asyncio.timeout(_LOOK_SECONDS):
+                async with asyncio.timeout(_URGENT_POLL_SECONDS):
                     await batch.nothing_to_start.wait()
                     return
-            if batch.has_next() and batch.waiting[0][0].name not in self._first:
-                with suppress(Transient):  # the next mark finds it out, too
-                    if await self.store.read(lambda tx: outbox.is_any_due(tx, self._first, self.clock())):
+            if batch.has_next() and batch.next_template not in self._priority_templates:
+                with suppress(Transient):  # The next handover mark will notice the outage, too.
+                    if await self.store.read(lambda tx: outbox.is_any_due(tx, self._priority_templates, self.clock())):
                         batch.stop()
 
-    def _worth_sending(self, leased: Sequence[LeasedMessage]) -> list[LeasedMessage]:
-        """Return the e-mails that are still worth sending, and settle the others.
+    def _drop_outdated(self, leased: Sequence[LeasedMessage]) -> list[LeasedMessage]:
+        """Return the emails that are still worth sending, and settle the others.
 
-        An operator can release an e-mail that is too late, but not one whose link no longer works.
+        An operator can release an email that is too late, but not one whose link no longer works.
         A reminder is never too late, because it is checked against the database just before it is sent.
         """
-        now, others = self.clock(), []
-        for one in leased:
-            if has_expired_link(one, self.policy, now):
-                why = "not sent: its link has expired"
-                self.handovers.settle(SendingOutcome(one.no, "discarded", one.attempts, now, why))
-            elif now > self._deadline(one) and not one.is_released and not is_reminder(one):
-                why = "not sent: it is too late for this e-mail"
-                self.handovers.settle(SendingOutcome(one.no, "refused", one.attempts, now, why))
+        now = self.clock()
+        still_valid = []
+        for notice in leased:
+            if has_expired_link(notice, self.policy, now):
+                reason = "not sent: its link has expired"
+                self.handovers.settle(SendingOutcome(notice.no, "discarded", notice.attempts, now, reason))
+            elif now > self._compute_deadline(notice) and not notice.is_released and not is_reminder(notice):
+                reason = "not sent: it is too late for this e-mail"
+                self.handovers.settle(SendingOutcome(notice.no, "refused", notice.attempts, now, reason))
             else:
-                others.append(one)
-        return others
+                still_valid.append(notice)
+        return still_valid
 
-    def _deadline(self, leased: LeasedMessage) -> datetime:
-        template = self._template(leased.name)
-        return leased.created_at + timedelta(days=template.deadline_days if template else 5)
+    def _compute_deadline(self, leased: LeasedMessage) -> datetime:
+        template = self._find_template(leased.name)
+        return leased.created_at + timedelta(days=template.deadline_days if template else _DEFAULT_DEADLINE_DAYS)
 
     def _group_by_list(self, leased: Sequence[LeasedMessage]) -> Iterable[Sequence[LeasedMessage]]:
-        """Put notices together that one e-mail can list: the same list, the same recipient."""
-        found: dict[object, list[LeasedMessage]] = defaultdict(list)
-        for one in leased:
-            template = self._template(one.name)
-            in_list = template is not None and template.listed_in
-            found[(in_list, one.destination.casefold()) if in_list else one.no].append(one)
-        return found.values()
+        """Group notices into emails. They share one if they have the same recipient and the same summary template."""
+        emails: dict[object, list[LeasedMessage]] = defaultdict(list)
+        for notice in leased:
+            template = self._find_template(notice.name)
+            summary_template = template is not None and template.listed_in
+            email_key = (summary_template, notice.destination.casefold()) if summary_template else notice.no
+            emails[email_key].append(notice)
+        return emails.values()
 
-    async def _send_from(self, batch: _Batch) -> None:
+    async def _run_sender(self, batch: _Batch) -> None:
+        """Send emails from the batch, one after another. Several of these tasks run concurrently."""
         while batch.has_next():
             if self._pace.is_full:
-                batch.one_ended.clear()
-                await batch.one_ended.wait()
+                batch.send_finished.clear()
+                await batch.send_finished.wait()
                 continue
             try:
                 if notices := await self._update_reminders(batch.waiting.popleft()):
                     await self._send(notices, batch)
             except Transient:
-                batch.stop()  # the store is away
+                batch.stop()  # The store is unavailable.
                 raise
             finally:
-                batch.one_ended.set()
+                batch.send_finished.set()
         batch.nothing_to_start.set()
 
     async def _update_reminders(self, notices: Sequence[LeasedMessage]) -> Sequence[LeasedMessage]:
@@ -246,68 +284,73 @@ class MailSender:
         return checked.to_send
 
     async def _resend_or_hold(self, now: datetime) -> None:
-        """Send e-mails with an unknown result again with the same Message-ID, or hold them. Their template decides."""
+        """Resolve the emails that were handed over but have no result, so that nobody knows whether they were sent.
+
+        If the template allows it, such an email is sent once more with the same Message-ID. Otherwise it is held for an operator.
+        """
         rows = await self.store.read(lambda tx: outbox.unknown(tx, most=_LEASED_MAX))
         for row in rows:
-            template = self._template(row["name"])
-            again = template is not None and template.on_unknown == "resend" and row["unknowns"] == 0
-            judged = partial(outbox.judge, no=row["no"], state="due" if again else "held", now=now)
-            await self.store.write(judged)
+            template = self._find_template(row["name"])
+            is_first_time = row["unknowns"] == 0
+            should_resend = template is not None and template.on_unknown == "resend" and is_first_time
+            set_state = partial(outbox.judge, no=row["no"], state="due" if should_resend else "held", now=now)
+            await self.store.write(set_state)
 
-    def _template(self, name: str) -> Template | None:
+    def _find_template(self, name: str) -> Template | None:
         try:
             return self.renderer.template(name)
         except UnknownKind:
             return None
 
     async def _send(self, notices: Sequence[LeasedMessage], batch: _Batch) -> None:
+        """Render and send one email. If a combined email cannot be rendered, send its notices separately."""
         try:
-            mail = self.renderer.render_all([self._notice(one) for one in notices])
-        except Exception as error:  # noqa: BLE001 - one template or row must not stop the other e-mails
+            mail = self.renderer.render_all([self._build_notice(notice) for notice in notices])
+        except Exception as error:  # noqa: BLE001 - one template or row must not stop the other emails
             if len(notices) > 1:
-                for one in notices:
-                    await self._send([one], batch)
+                for notice in notices:
+                    await self._send([notice], batch)
             else:
-                self._not_rendered(notices[0], error)
+                self._settle_render_failure(notices[0], error)
             return
         try:
-            sent = await self._carry(mail, notices)
+            sent = await self._transmit(mail, notices)
         except (LeaseLost, Transient) as error:
-            self.handovers.release([one.no for one in notices])
+            self.handovers.release([notice.no for notice in notices])
             if isinstance(error, Transient):
                 raise
         except Exception as error:  # noqa: BLE001 - a bug: try once more at most, then hold it
-            for one in notices:
-                self._gave_up(one, "unknown", error)
+            for notice in notices:
+                self._settle_unexpected_error(notice, "unknown", error)
         else:
             # No ``await`` in between: the result must be stored with the connection's next mark, or before it.
-            self._note(notices, sent, batch)
+            self._record_result(notices, sent, batch)
 
-    async def _carry(self, mail: Mail, notices: Sequence[LeasedMessage]) -> Sent:
+    async def _transmit(self, mail: Mail, notices: Sequence[LeasedMessage]) -> Sent:
         self._pace.in_work += 1
         try:
-            return await self.transport.send(mail, partial(self._mark, notices))
+            return await self.transport.send(mail, partial(self._mark_handed_over, notices))
         finally:
             self._pace.in_work -= 1
 
-    async def _mark(self, notices: Sequence[LeasedMessage]) -> None:
-        marks = [self.handovers.mark(one.no) for one in notices]
-        await (marks[0] if len(marks) == 1 else asyncio.gather(*marks))  # most e-mails need no task
+    async def _mark_handed_over(self, notices: Sequence[LeasedMessage]) -> None:
+        marks = [self.handovers.mark(notice.no) for notice in notices]
+        await (marks[0] if len(marks) == 1 else asyncio.gather(*marks))  # A single mark needs no extra task.
 
-    def _not_rendered(self, leased: LeasedMessage, error: Exception) -> None:
+    def _settle_render_failure(self, leased: LeasedMessage, error: Exception) -> None:
         """Refuse a notice whose facts do not fit the site's own template. An operator can release it later."""
         if isinstance(error, Invalid | UnknownKind | RecipientRefused | errors.Misconfigured):
-            why = f"not sent: {error}"[:200]
-            self.handovers.settle(SendingOutcome(leased.no, "refused", leased.attempts, self.clock(), why))
+            reason = f"not sent: {error}"[:_REASON_CHARS_MAX]
+            self.handovers.settle(SendingOutcome(leased.no, "refused", leased.attempts, self.clock(), reason))
         else:
-            self._gave_up(leased, "held", error)
+            self._settle_unexpected_error(leased, "held", error)
 
-    def _gave_up(self, leased: LeasedMessage, state: State, error: Exception) -> None:
+    def _settle_unexpected_error(self, leased: LeasedMessage, state: State, error: Exception) -> None:
         log.error("mail_failed", outbox=leased.no, error=type(error).__name__, where=places(error))
-        why = f"not sent: {type(error).__name__}, see the log"
-        self.handovers.settle(SendingOutcome(leased.no, state, leased.attempts, self.clock(), why))
+        reason = f"not sent: {type(error).__name__}, see the log"
+        self.handovers.settle(SendingOutcome(leased.no, state, leased.attempts, self.clock(), reason))
 
-    def _notice(self, leased: LeasedMessage) -> Notice:
+    def _build_notice(self, leased: LeasedMessage) -> Notice:
         return Notice(
             name=leased.name,
             recipient=leased.destination,
@@ -323,73 +366,88 @@ class MailSender:
         today = self.policy.local_date(self.clock())
         return max(leased.created_at, self.policy.day_begins(today))
 
-    def _note(self, notices: Sequence[LeasedMessage], sent: Sent, batch: _Batch) -> None:
-        """Store the result of an e-mail, and learn from it what the mail server takes."""
-        batch.note(sent)
+    def _record_result(self, notices: Sequence[LeasedMessage], sent: Sent, batch: _Batch) -> None:
+        """Store the result of an email, and adapt the sending rate to it."""
+        batch.record_result(sent)
+        jitter_seed = notices[0].no  # The notices of one email share it, so that they are due again together.
         if isinstance(sent, Accepted):
             self._pace.accepted()
             self._refusals.accepted(notices)
-        elif isinstance(sent, Temporary) and sent.code is None:
+        elif isinstance(sent, Temporary) and sent.code is None:  # The server did not respond.
             self._pace.turned_away(self.clock())
-        elif isinstance(sent, Temporary | Refused) and (about_site := self._refusals.judge(notices, sent)):
-            acquitted = [self._spared(one, sent, one.no) for one in about_site.charged]
-            for one in notices:
-                self.handovers.settle(self._spared(one, sent, notices[0].no), acquitted)
-            self._slow_down(notices[0], batch)
-            return
-        for one in notices:
-            self.handovers.settle(self._settled(one, sent, notices[0].no))
+        elif isinstance(sent, Temporary | Refused):
+            site_refusal = self._refusals.judge(notices, sent)
+            if site_refusal is not None:  # The server refuses all our mail, so this email is not at fault.
+                wrongly_blamed = site_refusal.charged
+                corrections = [self._build_site_refusal_outcome(notice, sent, notice.no) for notice in wrongly_blamed]
+                for notice in notices:
+                    self.handovers.settle(self._build_site_refusal_outcome(notice, sent, jitter_seed), corrections)
+                self._slow_down(notices[0], batch)
+                return
+        for notice in notices:
+            self.handovers.settle(self._build_outcome(notice, sent, jitter_seed))
 
-    def _slow_down(self, turned_away: LeasedMessage, batch: _Batch) -> None:
+    def _slow_down(self, refused: LeasedMessage, batch: _Batch) -> None:
+        """Lower the concurrency after a site-wide refusal. If no other send is running, back off."""
         self._pace.turned_away(self.clock())
         if self._pace.in_work:
             return
         self._pace.rest(self.clock())
-        if turned_away.name in self._first:  # it is tried first each time, so another must show whether it is at fault
-            batch.skip(self._first)
+        if refused.name in self._priority_templates:
+            # This email would be first in every batch. Only trying an ordinary one shows whether this one is the cause.
+            batch.skip(self._priority_templates)
         else:
             batch.stop()
 
-    def _spared(self, leased: LeasedMessage, sent: Temporary | Refused, jitter: int) -> SendingOutcome:
-        """Return the result of an e-mail that met a refusal of the whole site. This does not count as an attempt."""
+    def _build_site_refusal_outcome(
+        self, leased: LeasedMessage, sent: Temporary | Refused, jitter_seed: int
+    ) -> SendingOutcome:
+        """Return the result of a notice that met a site-wide refusal. It is due again, and the attempt does not count."""
+        reply = f"{sent.code} {sent.reply}"
         if isinstance(sent, Refused):
-            pause, reply = timedelta(minutes=1), f"{sent.code} {sent.reply}{outbox.FOR_THE_SITE}"
+            delay = timedelta(minutes=1)
+            reply += outbox.FOR_THE_SITE
         else:
-            pause, reply = timedelta(seconds=0 if leased.name in self._first else 1), f"{sent.code} {sent.reply}"
-        due_at = self.clock() + jittered(pause, jitter)
-        return SendingOutcome(leased.no, "due", leased.attempts, due_at, leased.reply if leased.is_released else reply)
+            delay = timedelta(seconds=0 if leased.name in self._priority_templates else 1)
+        if leased.is_released:  # The stored reply records that an operator released it.
+            reply = leased.reply
+        due_at = self.clock() + jittered(delay, jitter_seed)
+        return SendingOutcome(leased.no, "due", leased.attempts, due_at, reply)
 
-    def _settled(self, leased: LeasedMessage, sent: Sent, jitter: int) -> SendingOutcome:
-        """Return the result of a notice. Those with the same ``jitter`` are due again together."""
-        now, attempts = self.clock(), leased.attempts + 1
+    def _build_outcome(self, leased: LeasedMessage, sent: Sent, jitter_seed: int) -> SendingOutcome:
+        """Convert the transport's result into the notice's new state, attempt count, due time and stored reply."""
+        now = self.clock()
+        attempts = leased.attempts + 1
         match sent:
             case Accepted(reply):
                 return SendingOutcome(leased.no, "sent", attempts, now, reply)
             case Refused(code, reply):
                 return SendingOutcome(leased.no, "refused", attempts, now, f"{code} {reply}")
-            case Unknown(why):
-                return SendingOutcome(leased.no, "unknown", leased.attempts, now, why)
-            case ServerMisconfigured(why):
-                due_at = now + jittered(timedelta(minutes=1), jitter)
-                return SendingOutcome(leased.no, "due", leased.attempts, due_at, f"misconfigured: {why}")
+            case Unknown(reason):
+                return SendingOutcome(leased.no, "unknown", leased.attempts, now, reason)
+            case ServerMisconfigured(reason):
+                due_at = now + jittered(timedelta(minutes=1), jitter_seed)
+                return SendingOutcome(leased.no, "due", leased.attempts, due_at, f"misconfigured: {reason}")
             case Temporary(code, reply):
-                if code is None:  # the server is away: this does not count as an attempt
-                    return self._later(leased, leased.attempts, reply, now, jittered(timedelta(seconds=10), jitter))
-                pause = timedelta(minutes=_PAUSES_MINUTES[min(attempts, len(_PAUSES_MINUTES)) - 1])
-                return self._later(leased, attempts, f"{code} {reply}", now, jittered(pause, jitter))
+                if code is None:  # The server did not respond, which does not count as an attempt.
+                    delay = jittered(timedelta(seconds=10), jitter_seed)
+                    return self._retry_or_give_up(leased, leased.attempts, reply, now, delay)
+                step = min(attempts, len(_RETRY_DELAYS_MINUTES)) - 1
+                delay = jittered(timedelta(minutes=_RETRY_DELAYS_MINUTES[step]), jitter_seed)
+                return self._retry_or_give_up(leased, attempts, f"{code} {reply}", now, delay)
             case _:
                 assert_never(sent)
 
-    def _later(
+    def _retry_or_give_up(
         self, leased: LeasedMessage, attempts: int, reply: str, now: datetime, pause: timedelta
     ) -> SendingOutcome:
-        """Try again after the pause. Give up if the e-mail is not worth sending any more."""
+        """Try again after the pause. Give up if the email is not worth sending any more."""
         if is_reminder(leased):
             # A reminder outlasts any outage. It is given up only if the server still rejects it after its deadline.
             was_rejected = attempts > leased.attempts
-            should_give_up = was_rejected and now > self._deadline(leased)
+            should_give_up = was_rejected and now > self._compute_deadline(leased)
         else:
-            should_give_up = now + pause > self._deadline(leased)
+            should_give_up = now + pause > self._compute_deadline(leased)
         if should_give_up:
             return SendingOutcome(leased.no, "refused", attempts, now, f"gave up after {attempts} attempts: {reply}")
         return SendingOutcome(leased.no, "due", attempts, now + pause, reply)

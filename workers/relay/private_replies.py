@@ -1,4 +1,4 @@
-"""Send answers with personal data right after the commit. They are stored nowhere, and RabbitMQ keeps them only in memory."""
+"""Send replies with personal data, right after the commit. We never store them, and RabbitMQ keeps them only in memory."""
 
 from __future__ import annotations
 
@@ -16,12 +16,15 @@ from workers.relay.publish import why_refused
 
 log = structlog.get_logger("pmp.sending")
 
-_EXPIRES_SECONDS = 30  # after this time the sender no longer waits
+_EXPIRES_SECONDS = 30  # After this time the sender is no longer waiting.
 _PUBLISH_SECONDS = 5.0
 
 
 class PrivateAnswers:
-    """Sends answers over its own connection, which it opens when it needs it. A lost answer is not sent again."""
+    """Sends replies over its own connection, which it opens on demand. A lost reply is not sent again.
+
+    ``legacy`` lists the broker users whose replies may go to a server-named queue.
+    """
 
     def __init__(self, amqp_url: str, *, legacy: Collection[str] = ()) -> None:
         self._legacy = legacy
@@ -35,14 +38,15 @@ class PrivateAnswers:
             BrokerAway: RabbitMQ does not answer.
             PermissionError: ``reply_to`` names the queue of another user.
         """
-        if why_not := why_refused(envelope.reply_to, envelope.sender, is_legacy=envelope.sender in self._legacy):
-            log.warning("not_published", kind=envelope.kind, reason=why_not)
-            raise PermissionError(why_not)
+        is_legacy = envelope.sender in self._legacy
+        if refusal := why_refused(envelope.reply_to, envelope.sender, is_legacy=is_legacy):
+            log.warning("not_published", kind=envelope.kind, reason=refusal)
+            raise PermissionError(refusal)
         message = aio_pika.Message(
             answer.encode(),
             type=ANSWER_KIND,
             content_type=JSON,
-            correlation_id=envelope.own_id or None,
+            correlation_id=envelope.own_id or None,  # This is the message id as the sender wrote it.
             user_id=self._user,
             app_id="pmp",
             expiration=_EXPIRES_SECONDS,

@@ -1,8 +1,11 @@
-"""Publish the events and answers of the outbox. RabbitMQ confirms each message.
+"""Publish the events and replies in the outbox table to RabbitMQ, with publisher confirms.
 
-All messages of one call are settled in one transaction. A process that is killed before publishes them again with the same
-``message_id``, so receivers recognise them. Groups of 100 were 25 to 45 % slower: the confirms come together, and each further
-commit only adds waiting time.
+An outbox row's ``channel`` is its type ("event" or "answer"), not an AMQP channel. To *settle* a row is to store its result:
+"sent", "refused" (given up) or "due" (to be tried again), with an explanation in the field ``reply``.
+
+All messages of one call are settled in one transaction. If the process is killed before that, they are published again with the
+same ``message_id``, so receivers can detect the duplicates. Groups of 100 were 25 to 45% slower: the confirms arrive together,
+and each additional commit only adds waiting time.
 """
 
 from __future__ import annotations
@@ -33,15 +36,16 @@ log = structlog.get_logger("pmp.sending")
 _LEASED_MAX = 500
 _CONFIRM_SECONDS = 10.0
 _DIRECT_REPLY = "amq.rabbitmq.reply-to."
-_BROKER_NAMED = "amq.gen-"
-_OURS = "pmp."  # the queues of the workers begin with it
-_CLOSED = "RabbitMQ closed the channel because of one message"
-_FULL = "a queue is full"
-_PAUSE_SECONDS_FIRST, _PAUSE_SECONDS_MAX = 1.0, 60.0  # when a queue has room again, its answers come within a minute
+_SERVER_NAMED_PREFIX = "amq.gen-"
+_WORKER_QUEUE_PREFIX = "pmp."
+_CHANNEL_CLOSED = "RabbitMQ closed the channel because of one message"
+_REPLY_QUEUE_FULL = "a queue is full"
+_PAUSE_SECONDS_FIRST = 1.0
+_PAUSE_SECONDS_MAX = 60.0  # When a queue has room again, its replies arrive within a minute.
 _SUBSCRIBER_FULL = "the queue of a subscriber is full; the other subscribers have the event"
-_EVENT_REPEATS = (timedelta(seconds=10), timedelta(minutes=10))
+_EVENT_RETRY_DELAYS = (timedelta(seconds=10), timedelta(minutes=10))
 """The waits before an event is published again. They are few, because each time all other subscribers get a copy."""
-_SHORT_BYTES_MAX = 255  # the limit of AMQP for a routing key and a correlation_id
+_SHORT_BYTES_MAX = 255  # This is AMQP's limit for a routing key and a correlation_id.
 
 
 class _Pause(NamedTuple):
@@ -52,9 +56,10 @@ class _Pause(NamedTuple):
 
 
 class OutboxPublisher:
-    """Publishes the events and answers that are due, over its own connection.
+    """Publishes the events and replies that are due, over its own connection.
 
-    ``legacy`` names the broker users whose answers may go to a queue that RabbitMQ named.
+    ``leased_by`` is this process's name on its leases. ``legacy`` lists the broker users whose replies may go to a server-named
+    queue.
     """
 
     def __init__(
@@ -69,13 +74,14 @@ class OutboxPublisher:
     ) -> None:
         self._legacy = legacy
         self._last_before_upgrade: int | None = None
+        """The inbox sequence number of the last message that an earlier release received."""
         self._store = store
         self._clock = clock
         self._leased_by = leased_by
         self._lease = timedelta(seconds=lease_seconds)
         self._channel = PublishingChannel(amqp_url, name="pmp publisher")
         self._single_sends_left = 0
-        """So many messages are published one by one. RabbitMQ closed the channel because of one of them, and this shows which."""
+        """How many messages must still be published one by one, to find the one that made RabbitMQ close the channel."""
         self._pauses: dict[tuple[Channel, str], _Pause] = {}
         """Pauses of reply queues that are full."""
 
@@ -90,8 +96,41 @@ class OutboxPublisher:
         return await self._publish_due("event") + await self._publish_due("answer")
 
     async def _publish_due(self, channel: Channel) -> int:
+        """Lease, publish and settle either the events or the replies. Return how many were leased."""
+        leased = await self._lease_due(channel)
+        if not leased:
+            return 0
+        try:
+            amqp_channel = await self._channel.open()
+        except (BrokerAway, Misconfigured) as error:  # The login worked before, so the broker may be restarting.
+            await self._settle([self._retry(message, "RabbitMQ is away") for message in leased])
+            raise BrokerAway(str(error)) from error
+        if channel == "answer":
+            exchange = amqp_channel.default_exchange
+        else:
+            exchange = await amqp_channel.get_exchange(EVENTS, ensure=False)
+        outcomes = await asyncio.gather(*(self._publish(message, exchange) for message in leased))
+        await self._settle(outcomes)
+        count_left(channel, (outcome.state for outcome in outcomes))  # This updates the metrics.
+        self._pause_full_queues(leased, outcomes)
+        unconfirmed = [outcome for outcome in outcomes if _is_unconfirmed(outcome)]
+        if any(outcome.reply == _CHANNEL_CLOSED for outcome in outcomes):
+            self._single_sends_left = len(unconfirmed)
+        else:
+            self._single_sends_left = max(self._single_sends_left - 1, 0)
+        if unconfirmed:
+            await self.close()
+            raise BrokerAway("RabbitMQ did not confirm in time.")
+        return len(leased)
+
+    async def _lease_due(self, channel: Channel) -> Sequence[LeasedMessage]:
         now = self._clock()
-        leased = await self._store.write(
+        paused_destinations = [
+            destination
+            for (paused_channel, destination), pause in self._pauses.items()
+            if paused_channel == channel and now < pause.until
+        ]
+        return await self._store.write(
             lambda tx: outbox.lease(
                 tx,
                 channel,
@@ -99,108 +138,102 @@ class OutboxPublisher:
                 leased_until=now + self._lease,
                 leased_by=self._leased_by,
                 most=1 if self._single_sends_left else _LEASED_MAX,
-                resting=[where for (of, where), pause in self._pauses.items() if of == channel and now < pause.until],
+                resting=paused_destinations,
             )
         )
-        if not leased:
-            return 0
-        try:
-            opened = await self._channel.open()
-        except (BrokerAway, Misconfigured) as error:  # the login worked before, so the broker may be restarting
-            await self._settle([self._due(one, "RabbitMQ is away") for one in leased])
-            raise BrokerAway(str(error)) from error
-        exchange = opened.default_exchange if channel == "answer" else await opened.get_exchange(EVENTS, ensure=False)
-        settled = await asyncio.gather(*(self._publish(one, exchange) for one in leased))
-        await self._settle(settled)
-        count_left(channel, (one.state for one in settled))
-        self._pause_full_queues(leased, settled)
-        is_closed = any(one.reply == _CLOSED for one in settled)
-        is_away = [one for one in settled if one.state == "due" and one.reply not in {_FULL, _SUBSCRIBER_FULL}]
-        self._single_sends_left = len(is_away) if is_closed else max(self._single_sends_left - 1, 0)
-        if is_away:
-            await self.close()
-            raise BrokerAway("RabbitMQ did not confirm in time.")
-        return len(leased)
 
-    def _pause_full_queues(self, leased: Sequence[LeasedMessage], settled: Sequence[SendingOutcome]) -> None:
-        """Pause each destination with a full queue. The pause doubles while the queue accepts nothing."""
-        ends: dict[tuple[Channel, str], set[str]] = {}
-        for one, end in zip(leased, settled, strict=True):
-            ends.setdefault((one.channel, one.destination), set()).add(end.reply)
-        for place, replies in ends.items():
-            last = self._pauses.pop(place, None)
-            if _FULL in replies:
-                took_nothing = len(replies) == 1
-                seconds = min(last.seconds * 2, _PAUSE_SECONDS_MAX) if last and took_nothing else _PAUSE_SECONDS_FIRST
-                self._pauses[place] = _Pause(seconds, self._clock() + timedelta(seconds=seconds))
-                log.warning("queue_is_full", role="publish")
+    def _pause_full_queues(self, leased: Sequence[LeasedMessage], outcomes: Sequence[SendingOutcome]) -> None:
+        """Pause each destination whose queue is full. The pause doubles for as long as the queue accepts nothing."""
+        results_by_destination: dict[tuple[Channel, str], set[str]] = {}
+        for message, outcome in zip(leased, outcomes, strict=True):
+            results_by_destination.setdefault((message.channel, message.destination), set()).add(outcome.reply)
+        for destination, results in results_by_destination.items():
+            previous_pause = self._pauses.pop(destination, None)
+            if _REPLY_QUEUE_FULL not in results:
+                continue
+            accepted_nothing = len(results) == 1
+            if previous_pause and accepted_nothing:
+                seconds = min(previous_pause.seconds * 2, _PAUSE_SECONDS_MAX)
+            else:
+                seconds = _PAUSE_SECONDS_FIRST
+            self._pauses[destination] = _Pause(seconds, self._clock() + timedelta(seconds=seconds))
+            log.warning("queue_is_full", role="publish")
 
-    async def _settle(self, settled: list[SendingOutcome]) -> None:
+    async def _settle(self, outcomes: list[SendingOutcome]) -> None:
         now = self._clock()
-        await self._store.write(lambda tx: outbox.settle_all(tx, settled, self._leased_by, now))
+        await self._store.write(lambda tx: outbox.settle_all(tx, outcomes, self._leased_by, now))
 
     async def _publish(self, leased: LeasedMessage, exchange: AbstractExchange) -> SendingOutcome:
         is_answer = leased.channel == "answer"
-        why_not = (
-            why_refused(leased.destination, leased.sender, is_legacy=self._is_legacy(leased)) if is_answer else None
-        )
-        if why_not is not None:
-            return self._refused(leased, why_not)
+        if is_answer:
+            refusal = why_refused(leased.destination, leased.sender, is_legacy=self._is_legacy(leased))
+            if refusal is not None:
+                return self._give_up(leased, refusal)
         message = _message(leased)
         # A direct reply-to is not a queue. RabbitMQ would return a mandatory message although it has delivered it.
         is_mandatory = is_answer and not leased.destination.startswith(_DIRECT_REPLY)
         try:
             with as_broker_away():
                 await exchange.publish(message, leased.destination, mandatory=is_mandatory, timeout=_CONFIRM_SECONDS)
-        except PublishError:  # the receiver is gone; the answer stays in the store
-            return self._refused(leased, "the queue in reply_to does not exist")
-        except ChannelPreconditionFailed:  # one of the messages, perhaps too large for this broker
-            return (
-                self._refused(leased, "RabbitMQ refuses it") if self._single_sends_left else self._due(leased, _CLOSED)
-            )
-        except (DeliveryError, AMQPError, BrokerAway, OSError, TimeoutError, RuntimeError) as error:
-            # RabbitMQ refuses a message when a queue with x-overflow=reject-publish is full.
-            return self._full(leased) if isinstance(error, DeliveryError) else self._due(leased, type(error).__name__)
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
-            log.error("publishing_failed", outbox=leased.no, error=type(error).__name__, where=places(error))
-            return self._refused(leased, f"it cannot be published: {type(error).__name__}")
+            return self._handle_publish_error(leased, error)
         return SendingOutcome(leased.no, "sent", leased.attempts + 1, self._clock(), "confirmed")
 
-    def _full(self, leased: LeasedMessage) -> SendingOutcome:
+    def _handle_publish_error(self, leased: LeasedMessage, error: Exception) -> SendingOutcome:
+        if isinstance(error, PublishError):  # The receiver is gone. The reply stays in the store.
+            return self._give_up(leased, "the queue in reply_to does not exist")
+        if isinstance(error, ChannelPreconditionFailed):
+            # One message, perhaps too large for this broker, closed the channel. It is this one only if it was sent alone.
+            if self._single_sends_left:
+                return self._give_up(leased, "RabbitMQ refuses it")
+            return self._retry(leased, _CHANNEL_CLOSED)
+        if isinstance(error, DeliveryError):  # A queue with x-overflow=reject-publish is full.
+            return self._handle_full_queue(leased)
+        if isinstance(error, AMQPError | BrokerAway | OSError | TimeoutError | RuntimeError):
+            return self._retry(leased, type(error).__name__)
+        log.error("publishing_failed", outbox=leased.no, error=type(error).__name__, where=places(error))
+        return self._give_up(leased, f"it cannot be published: {type(error).__name__}")
+
+    def _handle_full_queue(self, leased: LeasedMessage) -> SendingOutcome:
         """Let an answer wait for room. Repeat an event twice, then leave it to an operator. Later events do not wait for it."""
         if leased.channel == "answer":
-            return self._due(leased, _FULL)
-        if leased.attempts >= len(_EVENT_REPEATS):
-            return self._refused(leased, _SUBSCRIBER_FULL)
-        due_at = self._clock() + _EVENT_REPEATS[leased.attempts]
+            return self._retry(leased, _REPLY_QUEUE_FULL)
+        if leased.attempts >= len(_EVENT_RETRY_DELAYS):
+            return self._give_up(leased, _SUBSCRIBER_FULL)
+        due_at = self._clock() + _EVENT_RETRY_DELAYS[leased.attempts]
         return SendingOutcome(leased.no, "due", leased.attempts + 1, due_at, _SUBSCRIBER_FULL)
 
     def _is_legacy(self, leased: LeasedMessage) -> bool:
         is_from_before_upgrade = leased.seq is not None and leased.seq <= (self._last_before_upgrade or 0)
         return is_from_before_upgrade or leased.sender in self._legacy
 
-    def _refused(self, leased: LeasedMessage, why: str) -> SendingOutcome:
-        log.warning("not_published", outbox=leased.no, reason=why)
-        return SendingOutcome(leased.no, "refused", leased.attempts + 1, self._clock(), why)
+    def _give_up(self, leased: LeasedMessage, reason: str) -> SendingOutcome:
+        log.warning("not_published", outbox=leased.no, reason=reason)
+        return SendingOutcome(leased.no, "refused", leased.attempts + 1, self._clock(), reason)
 
-    def _due(self, leased: LeasedMessage, why: str) -> SendingOutcome:
-        return SendingOutcome(leased.no, "due", leased.attempts, self._clock(), why)
+    def _retry(self, leased: LeasedMessage, reason: str) -> SendingOutcome:
+        return SendingOutcome(leased.no, "due", leased.attempts, self._clock(), reason)
 
     async def close(self) -> None:
         """Close the connection. The next call opens a new one."""
         await self._channel.close()
 
 
+def _is_unconfirmed(outcome: SendingOutcome) -> bool:
+    """Return whether the message must be retried because of the connection, rather than because a queue is full."""
+    return outcome.state == "due" and outcome.reply not in {_REPLY_QUEUE_FULL, _SUBSCRIBER_FULL}
+
+
 def _message(leased: LeasedMessage) -> aio_pika.Message:
-    about = leased.correlation_id
+    correlation_id = leased.correlation_id
     return aio_pika.Message(
         leased.facts_json.encode(),
-        # The time makes it unique. After a backup was restored, the numbers begin again there.
+        # Row numbers are reused after a backup is restored, so the time is needed to make the id unique.
         message_id=f"pmp-{leased.no}-{int(leased.created_at.timestamp())}",
         type=leased.name,
         content_type=JSON,
         # An escaped id may be too long here. Then only the answer's body has it, because a shortened id would be wrong.
-        correlation_id=about if about is not None and _is_short(about) else None,
+        correlation_id=correlation_id if correlation_id is not None and _fits_short_string(correlation_id) else None,
         timestamp=leased.created_at,
         app_id="pmp",
         delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
@@ -208,20 +241,20 @@ def _message(leased: LeasedMessage) -> aio_pika.Message:
 
 
 def why_refused(reply_to: str, sender: str, *, is_legacy: bool = False) -> str | None:
-    """Return why no answer can go there, or None. A sender may not direct answers to the queue of another user.
+    """Return why a reply may not go to this queue, or None if it may. A sender may not direct replies to another user's queue.
 
-    The name that RabbitMQ gives to a queue does not tell whose it is. So only a legacy publisher may use one.
+    The name of a server-named queue does not show who owns it, so only a legacy publisher may use one.
     """
-    if reply_to.startswith(_OURS):
+    if reply_to.startswith(_WORKER_QUEUE_PREFIX):
         return "reply_to names a queue of the workers"
-    if not _is_short(reply_to):
+    if not _fits_short_string(reply_to):
         return "reply_to is too long for AMQP"
     if reply_to == sender or reply_to.startswith((_DIRECT_REPLY, f"{sender}.")):
         return None
-    if reply_to.startswith(_BROKER_NAMED):
+    if reply_to.startswith(_SERVER_NAMED_PREFIX):
         return None if is_legacy else "reply_to names a queue that RabbitMQ named. PMP_LEGACY_PUBLISHERS allows that"
     return "reply_to names a queue of another user. Its name must begin with the sender's user name and a dot"
 
 
-def _is_short(text: str) -> bool:
+def _fits_short_string(text: str) -> bool:
     return len(text.encode()) <= _SHORT_BYTES_MAX

@@ -1,7 +1,13 @@
-"""Tell whether a mail server's refusal concerns one e-mail or the whole site.
+"""Decide whether a mail server's refusal concerns one email or the whole site (all the mail that we send).
 
-Neither the step nor the text tells: a daily quota is reported after the content, and a missing right to relay at the recipient.
-So the same codes for several recipients in a row concern the site, unless they say that the mailbox does not exist.
+Neither the SMTP step nor the text shows this: a daily quota is reported after the content, and a missing permission to relay is
+reported at the recipient. So a *streak* of the same codes for three different recipients counts as site-wide, unless the codes
+say that the mailbox does not exist. A site-wide refusal costs an email no attempt.
+
+For example, emails to A and B get "550 5.7.1" and are treated as refused. When C gets it too, the refusal is site-wide, and A and
+B become due again. An email that keeps being refused while others are accepted in between is eventually blamed after all.
+
+An email is a sequence of *notices*, which are the outbox rows that it combines.
 """
 
 from __future__ import annotations
@@ -15,68 +21,90 @@ from messages.mail import is_mailbox_gone
 from notifier.transport import Refused, Temporary
 from store.messaging.outbox import FOR_THE_SITE, LeasedMessage
 
-_ROW = 3
-"""So many different recipients make a row."""
-_STATUS = re.compile(r"[45]\.(\d{1,3}\.\d{1,3})\b")
+_STREAK_RECIPIENTS = 3
+_ENHANCED_STATUS = re.compile(r"[45]\.(\d{1,3}\.\d{1,3})\b")
 _SYSTEM_OR_POLICY = ("3.", "4.5", "7.")  # RFC 3463 §3.4, §3.5, §3.8
-_OWN_AFTER_TEMPORARY, _OWN_AFTER_FINAL = 3, 1
-"""A refusal is an e-mail's own when it came back so often, each time after the server had accepted others."""
+_TEMPORARY_RECURRENCES_MAX = 3
+_PERMANENT_RECURRENCES_MAX = 1
+"""An email is blamed when it was refused again this often, each time after the server had accepted others."""
 
 _Codes: TypeAlias = tuple[int | None, str]
+"""The SMTP reply code and the enhanced status without its class, such as ``(550, "7.1")``."""
 
 
 @dataclass(frozen=True, slots=True)
 class AboutSite:
-    """A refusal concerns the site. ``charged`` are the first e-mails of its row, which were taken for the cause."""
+    """The conclusion that a refusal is site-wide."""
 
     charged: Sequence[LeasedMessage] = ()
+    """The earlier notices of the streak, which were wrongly blamed."""
 
 
 @dataclass(slots=True)
 class Refusals:
-    """The refusals since the server last accepted an e-mail."""
+    """Tracks the refusals since the server last accepted an email."""
 
     _rows: dict[_Codes, list[LeasedMessage]] = field(default_factory=dict)
+    """The notices in each unfinished streak."""
     _of_site: set[_Codes] = field(default_factory=set)
+    """The codes that are known to be site-wide."""
     _accepted: int = 0
+    """How many emails the server has accepted."""
     _spared: dict[int, tuple[int, int]] = field(default_factory=dict)
-    """For each e-mail that was not charged: ``_accepted`` at that time, and how often it came back after others were accepted."""
+    """For each notice that was not blamed, by outbox number: ``_accepted`` at that time, and its number of recurrences."""
 
     def accepted(self, notices: Sequence[LeasedMessage]) -> None:
-        """End all rows. Temporary codes stay known, because a server that throttles accepts e-mails in between."""
+        """End all streaks. Temporary (4xx) codes stay site-wide, because a server that throttles accepts emails in between."""
         self._accepted += 1
         self._rows.clear()
-        self._of_site = {codes for codes in self._of_site if (codes[0] or 0) < 500}
-        for one in notices:
-            self._spared.pop(one.no, None)
+        self._of_site = {(code, status) for code, status in self._of_site if (code or 0) < 500}
+        for notice in notices:
+            self._spared.pop(notice.no, None)
 
     def judge(self, notices: Sequence[LeasedMessage], refusal: Temporary | Refused) -> AboutSite | None:
-        """Return None if the refusal concerns this e-mail alone."""
+        """Classify the refusal of an email. Return None if it concerns this email alone."""
         if isinstance(refusal, Temporary) and refusal.is_about_site:
             return AboutSite()
-        first, status = notices[0], found[1] if (found := _STATUS.match(refusal.reply)) else ""
-        if is_mailbox_gone(f"5.{status}", refusal.reply):  # also if the server says so with a temporary code
+        first_notice = notices[0]
+        status_match = _ENHANCED_STATUS.match(refusal.reply)
+        status = status_match[1] if status_match else ""
+        if is_mailbox_gone(f"5.{status}", refusal.reply):  # This also applies if the server uses a temporary code.
             return None
-        is_final = isinstance(refusal, Refused)
-        may_be_address = not (isinstance(refusal, Refused) and refusal.is_after_recipient)
-        may_be_address &= not status.startswith(_SYSTEM_OR_POLICY)
-        comebacks = self._comebacks(first.no)
-        if (may_be_address and comebacks >= _OWN_AFTER_FINAL) if is_final else comebacks >= _OWN_AFTER_TEMPORARY:
+        if self._keeps_recurring(first_notice, refusal, status):
             return None
-        codes = refusal.code, status
-        # The stored reply tells what another relay found out, or this one before a restart.
-        is_known = is_final and not may_be_address and first.reply.endswith(FOR_THE_SITE)
-        if codes not in self._of_site and not is_known:
-            row = self._rows.setdefault(codes, [])
-            if len({one.destination.casefold() for one in (*row, first)}) < _ROW:
-                row += notices
+        codes = (refusal.code, status)
+        if codes not in self._of_site and not _was_site_wide_before(first_notice, refusal, status):
+            streak = self._rows.setdefault(codes, [])
+            recipients = {notice.destination.casefold() for notice in (*streak, first_notice)}
+            if len(recipients) < _STREAK_RECIPIENTS:
+                streak += notices
                 return None
         self._of_site.add(codes)
-        charged = self._rows.pop(codes, [])
-        for one in (*charged, first):
-            self._spared[one.no] = self._accepted, self._comebacks(one.no)
-        return AboutSite(charged)
+        wrongly_blamed = self._rows.pop(codes, [])
+        for notice in (*wrongly_blamed, first_notice):
+            self._spared[notice.no] = (self._accepted, self._count_recurrences(notice.no))
+        return AboutSite(wrongly_blamed)
 
-    def _comebacks(self, no: int) -> int:
-        accepted, comebacks = self._spared.get(no, (self._accepted, 0))
-        return comebacks + (accepted < self._accepted)
+    def _keeps_recurring(self, notice: LeasedMessage, refusal: Temporary | Refused, status: str) -> bool:
+        """Return whether this email was refused so often, while others were accepted, that it must be the cause."""
+        recurrences = self._count_recurrences(notice.no)
+        if isinstance(refusal, Refused):
+            return _may_concern_address(refusal, status) and recurrences >= _PERMANENT_RECURRENCES_MAX
+        return recurrences >= _TEMPORARY_RECURRENCES_MAX
+
+    def _count_recurrences(self, outbox_number: int) -> int:
+        """Return how often a notice was refused again after other emails had been accepted, including this time."""
+        accepted_then, recurrences = self._spared.get(outbox_number, (self._accepted, 0))
+        return recurrences + 1 if accepted_then < self._accepted else recurrences
+
+
+def _may_concern_address(refusal: Refused, status: str) -> bool:
+    """Return whether a permanent refusal could be caused by the recipient's address."""
+    return not refusal.is_after_recipient and not status.startswith(_SYSTEM_OR_POLICY)
+
+
+def _was_site_wide_before(notice: LeasedMessage, refusal: Temporary | Refused, status: str) -> bool:
+    """Return whether the stored reply shows that another relay, or this one before a restart, found the refusal site-wide."""
+    if not isinstance(refusal, Refused) or _may_concern_address(refusal, status):
+        return False
+    return notice.reply.endswith(FOR_THE_SITE)

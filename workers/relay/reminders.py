@@ -5,6 +5,8 @@ compared with the database, and then updated or discarded. Its deduplication key
 earlier release stored are checked in the same way.
 
 The reminders to one person about one subject form a series. Only the newest of a series is sent, and at most one a day.
+
+One email can combine several outbox rows, its *parts*. A row's ``facts`` are its template variables, and ``no`` is its number.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ _KEY_PATTERNS = {
 
 _SERIES_DAYS = 366
 """How far back a series is read. An older reminder can still be waiting only if the site was down for more than a year."""
-_WAIT = timedelta(seconds=10)
+_EARLIER_REMINDER_DELAY = timedelta(seconds=10)
 """How long a reminder waits for the result of an earlier one. A mail server usually answers within seconds."""
 
 
@@ -128,7 +130,7 @@ def _check_series(
         return _discard(reminder, "the same reminder was already sent today", now)
     if any(entry.leased_by not in (None, leased_by) for entry in series):
         reason = "delayed: another relay is working on an earlier reminder"
-        return SendingOutcome(reminder.no, "due", reminder.attempts, now + _WAIT, reason)
+        return SendingOutcome(reminder.no, "due", reminder.attempts, now + _EARLIER_REMINDER_DELAY, reason)
     return None
 
 
