@@ -1,11 +1,12 @@
-"""Read deliveries from the broker's byte stream before aiormq does. All other frames go to aiormq as usual.
+"""Parse deliveries from the broker's byte stream before aiormq sees them. All other frames go to aiormq as usual.
 
-For each frame aiormq awaits three times and fills a queue. For each message it starts a task. This took a third of the time of a
-small message. Here all deliveries of a chunk are read at once, without ``await``. The connection gets this reader from aiormq's
-transport factory. The layouts are those of AMQP 0-9-1 (2.3.5 frames, 4.2.6 content, 1.8.3.13 basic.deliver).
+aiormq awaits three times for each frame and starts a task for each message, which took a third of the time of a small message.
+Here all deliveries in a chunk are parsed at once, without ``await``. This is a hot path, so it uses raw offsets.
 
-This module also limits the memory that messages use. Of a body above its kind's limit only the size, the digest and the beginning
-are kept.
+A frame is a 7-byte header (type, channel, payload size), the payload and an end byte. A delivery is a method frame, a content
+header frame and any number of body frames (AMQP 0-9-1: 2.3.5 frames, 4.2.6 content, 1.8.3.13 basic.deliver).
+
+This module also limits memory use. Of a body above its size limit, only the size, the digest and the beginning are kept.
 """
 
 from __future__ import annotations
@@ -26,16 +27,21 @@ from yarl import URL
 from messages.envelope import BEGINNING_BYTES, Whole
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 
-_FRAME = struct.Struct(">BHI").unpack_from  # type, channel, size
-_DELIVER = (60).to_bytes(2, "big") * 2  # class basic, method deliver
-_TAG = struct.Struct(">QB").unpack_from  # delivery tag, redelivered
-_LONG, _SHORT = struct.Struct(">Q").unpack_from, struct.Struct(">H").unpack_from
-_SIZE = struct.Struct(">I").unpack_from
-_METHOD, _HEADER, _BODY, _BEAT = 1, 2, 3, 8
-_KINDS = frozenset({_METHOD, _HEADER, _BODY, _BEAT})
+_unpack_frame_header = struct.Struct(">BHI").unpack_from  # type, channel, size
+_BASIC_DELIVER = (60).to_bytes(2, "big") * 2  # class basic, method deliver
+_unpack_delivery_tag = struct.Struct(">QB").unpack_from  # delivery tag, redelivered
+_unpack_uint64 = struct.Struct(">Q").unpack_from
+_unpack_uint16 = struct.Struct(">H").unpack_from
+_unpack_uint32 = struct.Struct(">I").unpack_from
+_METHOD_FRAME = 1
+_HEADER_FRAME = 2
+_BODY_FRAME = 3
+_HEARTBEAT_FRAME = 8
+_FRAME_TYPES = frozenset({_METHOD_FRAME, _HEADER_FRAME, _BODY_FRAME, _HEARTBEAT_FRAME})
 _FRAME_END = 0xCE
-_FRAME_BYTES_MIN = 8
-_HEARTBEAT = bytes((_BEAT, 0, 0, 0, 0, 0, 0, _FRAME_END))
+_FRAME_HEADER_BYTES = 7
+_FRAME_BYTES_MIN = 8  # The header and the end byte.
+_HEARTBEAT = bytes((_HEARTBEAT_FRAME, 0, 0, 0, 0, 0, 0, _FRAME_END))
 _HELD_BYTES = 2**16  # The same limit for unread bytes as in asyncio.
 _BEAT_SECONDS = 1.0  # Without frames aiormq closes the connection after three heartbeats. Each takes at least a second.
 _MILLISECONDS_FROM = 0xFFFFFFFF  # A higher number must be milliseconds, which some clients send.
@@ -45,7 +51,7 @@ Take = Callable[[Delivered], None]
 
 
 @dataclass(slots=True)
-class _Coming:
+class _PartialDelivery:
     """A delivery that has not completely arrived."""
 
     channel: int
@@ -54,6 +60,7 @@ class _Coming:
     routing_key: str
     properties: Mapping[str, Any] | None = None
     missing: int = 0
+    """How many bytes of the body are still to come."""
     parts: list[bytes] = field(default_factory=list)
     size: int = 0
     digest: hashlib.blake2b | None = None
@@ -69,11 +76,11 @@ class _Coming:
         if not self.parts:
             self.parts.append(part[:BEGINNING_BYTES])
 
-    def delivered(self) -> Delivered:
+    def complete(self) -> Delivered:
         """Return the complete message."""
         body = self.parts[0] if len(self.parts) == 1 else b"".join(self.parts)
-        whole = None if self.digest is None else Whole(self.size, self.digest.hexdigest())
-        return Delivered(self.tag, self.redelivered, self.routing_key, self.properties or {}, body, whole)
+        original = None if self.digest is None else Whole(self.size, self.digest.hexdigest())
+        return Delivered(self.tag, self.redelivered, self.routing_key, self.properties or {}, body, original)
 
 
 class DeliveryStream(asyncio.StreamReader):
@@ -91,114 +98,127 @@ class DeliveryStream(asyncio.StreamReader):
         self._take = take
         self._body_bytes_max = body_bytes_max
         self._clock = loop.time
-        self._rest: list[bytes] = []
-        self._rest_bytes, self._whole_bytes = 0, _FRAME_BYTES_MIN
-        self._coming: _Coming | None = None
+        self._unparsed: list[bytes] = []
+        self._unparsed_bytes = 0
+        self._bytes_needed = _FRAME_BYTES_MIN
+        """How many unparsed bytes there must be before the next frame can be complete."""
+        self._partial: _PartialDelivery | None = None
         self._is_broken = False
-        self._beat_at = 0.0
+        self._last_heartbeat_at = 0.0
 
     def feed_data(self, data: Iterable[SupportsIndex]) -> None:
         """Read the frames that have arrived. Keep an incomplete frame until its end arrives."""
         if self._is_broken:
             super().feed_data(data)
             return
-        self._rest.append(bytes(data))
-        self._rest_bytes += len(self._rest[-1])
-        if self._rest_bytes < self._whole_bytes:
+        self._unparsed.append(bytes(data))
+        self._unparsed_bytes += len(self._unparsed[-1])
+        if self._unparsed_bytes < self._bytes_needed:
             return
-        line = b"".join(self._rest)
-        at, most, others = 0, len(line), []
-        self._whole_bytes = _FRAME_BYTES_MIN
-        while most - at >= _FRAME_BYTES_MIN:
-            kind, channel, size = _FRAME(line, at)
-            end = at + 8 + size
-            if kind not in _KINDS or (end <= most and line[end - 1] != _FRAME_END):
-                self._is_broken = True  # not a frame: aiormq reports the error
-                others.append(line[at:])
-                at = most
+        chunk = b"".join(self._unparsed)
+        offset = 0
+        chunk_size = len(chunk)
+        other_frames = []
+        self._bytes_needed = _FRAME_BYTES_MIN
+        while chunk_size - offset >= _FRAME_BYTES_MIN:
+            frame_type, channel, payload_size = _unpack_frame_header(chunk, offset)
+            frame_end = offset + _FRAME_BYTES_MIN + payload_size
+            if frame_type not in _FRAME_TYPES or (frame_end <= chunk_size and chunk[frame_end - 1] != _FRAME_END):
+                self._is_broken = True  # This is not a valid frame. aiormq gets the rest and reports the error.
+                other_frames.append(chunk[offset:])
+                offset = chunk_size
                 break
-            if end > most:
-                self._whole_bytes = end - at
+            if frame_end > chunk_size:
+                self._bytes_needed = frame_end - offset
                 break
-            if not self._is_taken(kind, channel, line, at + 7, end - 1):
-                others.append(line[at:end])
-            at = end
-        self._rest, self._rest_bytes = [line[at:]], most - at
-        if others:
-            super().feed_data(b"".join(others))
-        elif at:
-            self._beat()
+            if not self._consume_frame(frame_type, channel, chunk, offset + _FRAME_HEADER_BYTES, frame_end - 1):
+                other_frames.append(chunk[offset:frame_end])
+            offset = frame_end
+        self._unparsed = [chunk[offset:]]
+        self._unparsed_bytes = chunk_size - offset
+        if other_frames:
+            super().feed_data(b"".join(other_frames))
+        elif offset:
+            self._feed_heartbeat()
 
     def feed_eof(self) -> None:
         """End the stream. aiormq reports an incomplete frame."""
-        if self._rest_bytes:
-            super().feed_data(b"".join(self._rest))
-            self._rest, self._rest_bytes = [], 0
+        if self._unparsed_bytes:
+            super().feed_data(b"".join(self._unparsed))
+            self._unparsed = []
+            self._unparsed_bytes = 0
         super().feed_eof()
 
-    def _beat(self) -> None:
+    def _feed_heartbeat(self) -> None:
         """Send aiormq a heartbeat. It does not see the deliveries, so it could think that the connection is lost."""
         now = self._clock()
-        if now - self._beat_at >= _BEAT_SECONDS:
-            self._beat_at = now
+        if now - self._last_heartbeat_at >= _BEAT_SECONDS:
+            self._last_heartbeat_at = now
             super().feed_data(_HEARTBEAT)
 
-    def _is_taken(self, kind: int, channel: int, line: bytes, at: int, end: int) -> bool:
-        """Read a frame of a delivery. Return False for any other frame."""
-        if kind == _METHOD and line[at : at + 4] == _DELIVER:
-            self._coming = _begun(channel, line, at + 4)
+    def _consume_frame(self, frame_type: int, channel: int, chunk: bytes, start: int, end: int) -> bool:
+        """Parse the payload ``chunk[start:end]`` if it belongs to a delivery. Return False for any other frame."""
+        if frame_type == _METHOD_FRAME and chunk[start : start + 4] == _BASIC_DELIVER:
+            self._partial = _parse_deliver_method(channel, chunk, start + 4)
             return True
-        coming = self._coming
-        if coming is None or coming.channel != channel:
+        delivery = self._partial
+        if delivery is None or delivery.channel != channel:
             return False
-        if kind == _HEADER:
-            coming.missing = coming.size = _LONG(line, at + 4)[0]
-            coming.properties = properties_of(line[at + 12 : end])
-            if coming.size > BEGINNING_BYTES and self._is_too_large(coming):
-                coming.digest = hashlib.blake2b(digest_size=16)
-        elif kind == _BODY and coming.properties is not None:
-            coming.add(line[at:end])
+        if (
+            frame_type == _HEADER_FRAME
+        ):  # It has the class and weight (4 bytes), the body size (8 bytes) and the properties.
+            delivery.missing = delivery.size = _unpack_uint64(chunk, start + 4)[0]
+            delivery.properties = properties_of(chunk[start + 12 : end])
+            if delivery.size > BEGINNING_BYTES and self._is_too_large(delivery):
+                delivery.digest = hashlib.blake2b(digest_size=16)
+        elif frame_type == _BODY_FRAME and delivery.properties is not None:
+            delivery.add(chunk[start:end])
         else:
-            self._coming = None  # the broker closes the channel and will deliver the message again
+            self._partial = None  # The broker is closing the channel, and will deliver the message again.
             return False
-        if coming.missing <= 0:
-            self._coming = None
-            self._take(coming.delivered())
+        if delivery.missing <= 0:
+            self._partial = None
+            self._take(delivery.complete())
         return True
 
-    def _is_too_large(self, coming: _Coming) -> bool:
-        most = self._body_bytes_max
-        return most is not None and coming.size > most(coming.properties or {}, coming.routing_key)
+    def _is_too_large(self, delivery: _PartialDelivery) -> bool:
+        get_size_limit = self._body_bytes_max
+        return get_size_limit is not None and delivery.size > get_size_limit(
+            delivery.properties or {}, delivery.routing_key
+        )
 
 
-def _begun(channel: int, line: bytes, at: int) -> _Coming:
-    at += 1 + line[at]  # the consumer tag: a connection has one consumer
-    tag, redelivered = _TAG(line, at)
-    at += 9
-    at += 1 + line[at]  # the exchange
-    return _Coming(channel, tag, bool(redelivered & 1), _short_text(line, at)[0])
+def _parse_deliver_method(channel: int, chunk: bytes, offset: int) -> _PartialDelivery:
+    """Parse the arguments of ``basic.deliver``. A short string begins with one byte that holds its length."""
+    offset += 1 + chunk[offset]  # Skip the consumer tag, because a connection has only one consumer.
+    tag, flags = _unpack_delivery_tag(chunk, offset)
+    offset += 9  # The tag and the flags.
+    offset += 1 + chunk[offset]  # Skip the exchange.
+    routing_key, _ = _read_short_string(chunk, offset)
+    is_redelivered = bool(flags & 1)
+    return _PartialDelivery(channel, tag, is_redelivered, routing_key)
 
 
-def _short_text(data: bytes, at: int) -> tuple[str, int]:
-    end = at + 1 + data[at]
+def _read_short_string(data: bytes, offset: int) -> tuple[str, int]:
+    end = offset + 1 + data[offset]
     # Bytes that are not UTF-8 are escaped, so that different ids stay different.
-    return data[at + 1 : end].decode("utf-8", "backslashreplace"), end
+    return data[offset + 1 : end].decode("utf-8", "backslashreplace"), end
 
 
-def _table(data: bytes, at: int) -> tuple[Mapping[str, Any], int]:
-    end = at + 4 + _SIZE(data, at)[0]
+def _read_table(data: bytes, offset: int) -> tuple[Mapping[str, Any], int]:
+    end = offset + 4 + _unpack_uint32(data, offset)[0]
     try:
-        return decode.field_table(data[at:end])[1], end
+        return decode.field_table(data[offset:end])[1], end
     except (ValueError, OverflowError, OSError, RecursionError):
         return {}, end  # unknown types, impossible dates or too many nested tables
 
 
-def _moment(data: bytes, at: int) -> tuple[datetime | None, int]:
-    return _moment_of(_LONG(data, at)[0]), at + 8
+def _read_timestamp(data: bytes, offset: int) -> tuple[datetime | None, int]:
+    return _to_datetime(_unpack_uint64(data, offset)[0]), offset + 8
 
 
 @lru_cache(maxsize=64)  # many messages are sent in the same second
-def _moment_of(seconds: float) -> datetime | None:
+def _to_datetime(seconds: float) -> datetime | None:
     if seconds > _MILLISECONDS_FROM:
         seconds /= 1000.0
     try:
@@ -207,38 +227,52 @@ def _moment_of(seconds: float) -> datetime | None:
         return None
 
 
-def _octet(data: bytes, at: int) -> tuple[int, int]:
-    return data[at], at + 1
+def _read_octet(data: bytes, offset: int) -> tuple[int, int]:
+    return data[offset], offset + 1
 
 
-_Read = Callable[[bytes, int], tuple[Any, int]]
+_PropertyReader = Callable[[bytes, int], tuple[Any, int]]
+"""Takes the data and an offset, and returns the value and the offset after it."""
 # The order is that of their flags, from bit 15 down (AMQP 0-9-1, class basic).
-_PROPERTIES: tuple[tuple[str, _Read], ...] = (
-    ("content_type", _short_text), ("content_encoding", _short_text), ("headers", _table), ("delivery_mode", _octet),
-    ("priority", _octet), ("correlation_id", _short_text), ("reply_to", _short_text), ("expiration", _short_text),
-    ("message_id", _short_text), ("timestamp", _moment), ("type", _short_text), ("user_id", _short_text),
-    ("app_id", _short_text), ("cluster_id", _short_text),
-)  # fmt: skip
+_PROPERTIES: tuple[tuple[str, _PropertyReader], ...] = (
+    ("content_type", _read_short_string),
+    ("content_encoding", _read_short_string),
+    ("headers", _read_table),
+    ("delivery_mode", _read_octet),
+    ("priority", _read_octet),
+    ("correlation_id", _read_short_string),
+    ("reply_to", _read_short_string),
+    ("expiration", _read_short_string),
+    ("message_id", _read_short_string),
+    ("timestamp", _read_timestamp),
+    ("type", _read_short_string),
+    ("user_id", _read_short_string),
+    ("app_id", _read_short_string),
+    ("cluster_id", _read_short_string),
+)
 
 
 @lru_cache(maxsize=64)  # publishers use few different sets of properties
-def _sent(flags: int) -> tuple[tuple[str, _Read], ...]:
-    return tuple(named for place, named in enumerate(_PROPERTIES) if flags >> (15 - place) & 1)
+def _select_properties(flags: int) -> tuple[tuple[str, _PropertyReader], ...]:
+    """Return the name and reader of each property whose flag is set."""
+    return tuple(entry for index, entry in enumerate(_PROPERTIES) if flags >> (15 - index) & 1)
 
 
 def properties_of(data: bytes) -> Mapping[str, Any]:
-    """Return the properties of a content header. This never fails: of an incomplete header the complete ones are returned."""
-    found: dict[str, Any] = {}
+    """Parse the properties of a content header. This never fails: a truncated header yields the properties that are complete."""
+    properties: dict[str, Any] = {}
     try:
-        flags, at = _SHORT(data, 0)[0], 2
-        more = flags
-        while more & 1:  # further flags, which no version uses
-            more, at = _SHORT(data, at)[0], at + 2
-        for name, read in _sent(flags):
-            found[name], at = read(data, at)
+        (flags,) = _unpack_uint16(data, 0)
+        offset = 2
+        flag_word = flags
+        while flag_word & 1:  # Bit 0 announces another word of flags, which no AMQP version uses.
+            (flag_word,) = _unpack_uint16(data, offset)
+            offset += 2
+        for name, read in _select_properties(flags):
+            properties[name], offset = read(data, offset)
     except (IndexError, struct.error):
         pass
-    return found
+    return properties
 
 
 class BufferedTransport(TransportFactory):
@@ -249,13 +283,13 @@ class BufferedTransport(TransportFactory):
 
     async def create(self, url: URL, **kwargs: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Connect as ``asyncio.open_connection`` does, but with ``DeliveryStream`` as reader."""
-        context = kwargs.pop("ssl_context_provider")
-        ssl = await context.get_context() if url.scheme == "amqps" else None
+        ssl_provider = kwargs.pop("ssl_context_provider")
+        ssl = await ssl_provider.get_context() if url.scheme == "amqps" else None
         assert url.host is not None
         assert url.port is not None
         loop = asyncio.get_running_loop()
-        intake = self._intake
-        line = DeliveryStream(intake.take, limit=_HELD_BYTES, loop=loop, body_bytes_max=intake.body_bytes_max)
-        protocol = asyncio.StreamReaderProtocol(line, loop=loop)
+        buffer = self._intake
+        reader = DeliveryStream(buffer.take, limit=_HELD_BYTES, loop=loop, body_bytes_max=buffer.body_bytes_max)
+        protocol = asyncio.StreamReaderProtocol(reader, loop=loop)
         transport, _ = await loop.create_connection(lambda: protocol, url.host, url.port, ssl=ssl, **kwargs)
-        return line, asyncio.StreamWriter(transport, protocol, line, loop)
+        return reader, asyncio.StreamWriter(transport, protocol, reader, loop)

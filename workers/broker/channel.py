@@ -21,7 +21,7 @@ class PublishingChannel:
     Args:
         amqp_url: the address of the broker.
         name: the name of the connection in RabbitMQ.
-        confirms: whether RabbitMQ confirms each message, and returns those that fit no queue.
+        confirms: whether RabbitMQ confirms each message, and returns unroutable ones.
         prepare: called with each new channel, for example to consume answers.
     """
 
@@ -49,8 +49,8 @@ class PublishingChannel:
             Misconfigured: the login or the virtual host is refused.
         """
         async with self._opening:
-            is_open = self._connection is not None and not self._connection.is_closed
-            if self._channel is not None and is_open and not self._channel.is_closed:
+            is_connected = self._connection is not None and not self._connection.is_closed
+            if self._channel is not None and is_connected and not self._channel.is_closed:
                 return self._channel
             await self.close()
             self._connection = await open_connection(self._url, name=self._name)
@@ -68,7 +68,9 @@ class PublishingChannel:
 
     async def close(self) -> None:
         """Close the connection. The next call of ``open`` makes a new one."""
-        connection, self._connection, self._channel = self._connection, None, None
+        connection = self._connection
+        self._connection = None
+        self._channel = None
         if connection is not None:
             with suppress(AMQPError, OSError, TimeoutError, RuntimeError):
                 await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)

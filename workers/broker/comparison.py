@@ -1,4 +1,10 @@
-"""Compare the planned topology with the broker's. The differences come as findings."""
+"""Compare the planned RabbitMQ topology with a snapshot of the broker, and report each difference as a finding.
+
+The first argument of ``finding`` names a check in ``findings.toml``, which has its text and default severity. Checks that end in
+``unseen`` mean that the management API did not reveal something. A *terminal* queue (``DEAD`` or ``UNROUTED``) has no dead-letter
+exchange of its own. ``INBOUND`` is the exchange that receives all messages, and ``JOURNAL`` is an optional stream that copies
+them.
+"""
 
 from __future__ import annotations
 
@@ -20,34 +26,27 @@ from workers.broker.topology import (
     journal_bindings,
 )
 
-_ESSENTIAL = frozenset(
+_ESSENTIAL_KEYS = frozenset(
     {"dead-letter-exchange", "dead-letter-strategy", "overflow", "alternate-exchange", "delivery-limit"}
 )
 """Keys of policies that keep messages from being lost."""
 _REPLICAS = 3
 """Enough to survive the loss of one node."""
+_DEAD_LETTER_ARGUMENT = "x-dead-letter-exchange"
+_MISSING_BINDING_CHECKS = {DEAD: "dead_letter.unbound", UNROUTED: "alternate.unbound"}
 
 
 def compare(plan: Plan, broker: BrokerState, handler_seconds: float) -> Iterator[Finding]:
-    """Yield each difference between the plan and one snapshot of the broker. Nothing is asked and nothing is changed."""
+    """Yield each difference between the plan and the snapshot. ``handler_seconds`` is the time limit of a handler."""
     yield from _compare_broker(broker)
     if broker.version < OLDEST:
-        return  # no planned policy works there, so the rest would say nothing new
-    yield from _compare_routing(plan, broker)
-    for queue in plan.queues:
-        if state := broker.queues.get(queue.name):
-            yield from _compare_queue(queue, state)
-            if state.is_policy_known:
-                yield from _compare_dead_letters(queue, state)
-                yield from _compare_limits(queue, state, plan, broker.version, handler_seconds)
-            else:
-                yield finding("queue.policy_unseen", queue.name)
-        else:
-            yield finding("queue.missing", queue.name)
-    if not broker.has_statistics and not all(one.is_counted for one in broker.queues.values()):
-        yield finding("queue.counts_unseen", "broker")
-    if broker.policies is None or (broker.operator_policies is None and not broker.has_statistics):
-        yield finding("policy.unseen", "policies")
+        return  # No planned policy works on this version, so the other checks would add nothing.
+    yield from _compare_exchanges(plan, broker)
+    yield from _find_missing_bindings(plan, broker)
+    yield from _find_extra_bindings(plan, broker)
+    yield from _compare_alternate(broker)
+    yield from _compare_queues(plan, broker, handler_seconds)
+    yield from _find_blind_spots(broker)
     for policy in plan.policies:
         yield from _compare_policy(policy, broker)
     yield from missing_replicas(plan, broker.queues, broker.nodes or ())
@@ -55,12 +54,15 @@ def compare(plan: Plan, broker: BrokerState, handler_seconds: float) -> Iterator
 
 def missing_replicas(plan: Plan, queues: Mapping[str, QueueState], nodes: Sequence[str]) -> Iterator[Finding]:
     """Yield the queues with too few replicas. The journal needs one on every node, because it is read through any."""
-    wanted = {queue.name: min(len(nodes), _REPLICAS) for queue in plan.queues} | {JOURNAL: len(nodes)}
-    for name, count in wanted.items():
+    required_replicas = {queue.name: min(len(nodes), _REPLICAS) for queue in plan.queues}
+    required_replicas[JOURNAL] = len(nodes)
+    for name, required in required_replicas.items():
         members = queues[name].members if name in queues else ()
-        without = sorted(set(nodes) - set(members))
-        if members and len(nodes) - len(without) < count:
-            yield finding("journal.replicas" if name == JOURNAL else "queue.replicas", name, nodes=", ".join(without))
+        nodes_without_replica = sorted(set(nodes) - set(members))
+        replicas = len(nodes) - len(nodes_without_replica)
+        if members and replicas < required:
+            check = "journal.replicas" if name == JOURNAL else "queue.replicas"
+            yield finding(check, name, nodes=", ".join(nodes_without_replica))
 
 
 def missing_exchange(name: str) -> Finding:
@@ -71,10 +73,12 @@ def missing_exchange(name: str) -> Finding:
 def _compare_broker(broker: BrokerState) -> Iterator[Finding]:
     if broker.version < OLDEST:
         yield finding("broker.version", "broker")
-    if broker.feature_flags is None and broker.version < (3, 12):  # a broker upgraded from 3.9 may have it off
+    if broker.feature_flags is None and broker.version < (3, 12):  # After an upgrade from 3.9, stream_queue may be off.
         yield finding("broker.feature_flag_unseen", "broker")
-    is_off = any(flag.name == "stream_queue" and flag.state != "enabled" for flag in broker.feature_flags or ())
-    if is_off and broker.version < (4, 0):
+    are_streams_disabled = any(
+        flag.name == "stream_queue" and flag.state != "enabled" for flag in broker.feature_flags or ()
+    )
+    if are_streams_disabled and broker.version < (4, 0):
         yield finding("broker.feature_flag", "broker")
     for node in broker.stopped_nodes:
         yield finding("node.down", node)
@@ -84,72 +88,110 @@ def _compare_broker(broker: BrokerState) -> Iterator[Finding]:
         yield finding("alarm.raised", alarm.node, resource=alarm.resource)
 
 
-def _compare_routing(plan: Plan, broker: BrokerState) -> Iterator[Finding]:
+def _find_blind_spots(broker: BrokerState) -> Iterator[Finding]:
+    """Yield what could not be checked, because statistics are off or the management user lacks a permission."""
+    has_all_counts = all(queue.is_counted for queue in broker.queues.values())
+    if not broker.has_statistics and not has_all_counts:
+        yield finding("queue.counts_unseen", "broker")
+    are_operator_policies_unknown = broker.operator_policies is None and not broker.has_statistics
+    if broker.policies is None or are_operator_policies_unknown:
+        yield finding("policy.unseen", "policies")
+
+
+def _compare_exchanges(plan: Plan, broker: BrokerState) -> Iterator[Finding]:
     for exchange in plan.exchanges:
         state = broker.exchanges.get(exchange.name)
         if state is None:
             yield missing_exchange(exchange.name)
-        elif (state.type, state.durable, state.internal) != (exchange.kind, True, False):
+        elif state.type != exchange.kind or not state.durable or state.internal:
             yield finding("exchange.type", exchange.name, type=exchange.kind)
-    actual = broker.queue_bindings
+
+
+def _find_missing_bindings(plan: Plan, broker: BrokerState) -> Iterator[Finding]:
+    actual_bindings = broker.queue_bindings
     for binding in plan.bindings:
-        if binding not in actual and binding.queue in broker.queues and binding.exchange in broker.exchanges:
-            check = {DEAD: "dead_letter.unbound", UNROUTED: "alternate.unbound"}.get(
-                binding.exchange, "binding.missing"
-            )
+        both_ends_exist = binding.queue in broker.queues and binding.exchange in broker.exchanges
+        if both_ends_exist and binding not in actual_bindings:
+            check = _MISSING_BINDING_CHECKS.get(binding.exchange, "binding.missing")
             yield finding(check, binding.queue, exchange=binding.exchange, key=binding.routing_key)
-    journal = frozenset(journal_bindings(plan))
-    if JOURNAL in broker.queues and (missed := journal - actual):
-        yield finding("journal.binding", JOURNAL, keys=", ".join(sorted(one.routing_key for one in missed)))
-    ours = {queue.name for queue in plan.queues}
-    for binding in sorted(actual - set(plan.bindings) - journal):
-        if not binding.exchange or binding.routing_key.startswith(CANARY_KEY_PREFIX):
+    missing_for_journal = set(journal_bindings(plan)) - actual_bindings
+    if JOURNAL in broker.queues and missing_for_journal:
+        routing_keys = sorted(binding.routing_key for binding in missing_for_journal)
+        yield finding("journal.binding", JOURNAL, keys=", ".join(routing_keys))
+
+
+def _find_extra_bindings(plan: Plan, broker: BrokerState) -> Iterator[Finding]:
+    """Yield the unplanned bindings that feed one of our queues, or that copy our messages to somebody else's."""
+    planned_queues = {queue.name for queue in plan.queues}
+    planned_bindings = {*plan.bindings, *journal_bindings(plan)}
+    for binding in sorted(broker.queue_bindings - planned_bindings):
+        is_default_exchange = not binding.exchange
+        is_for_test_message = binding.routing_key.startswith(CANARY_KEY_PREFIX)
+        if is_default_exchange or is_for_test_message:
             continue
-        if binding.queue in ours or binding.exchange == INBOUND:
-            check = "binding.extra" if binding.queue in ours else "binding.foreign"
-            yield finding(check, binding.queue, exchange=binding.exchange, key=binding.routing_key)
-    yield from _compare_alternate(broker)
+        if binding.queue in planned_queues:
+            yield finding("binding.extra", binding.queue, exchange=binding.exchange, key=binding.routing_key)
+        elif binding.exchange == INBOUND:
+            yield finding("binding.foreign", binding.queue, exchange=binding.exchange, key=binding.routing_key)
 
 
 def _compare_alternate(broker: BrokerState) -> Iterator[Finding]:
+    """Check that unroutable messages go to ``UNROUTED`` instead of being dropped."""
     inbound = broker.exchanges.get(INBOUND)
     if inbound is None:
         return
     target = inbound.arguments.get("alternate-exchange")
     if target is None and inbound.policy:
         if broker.policies is None:
-            return  # the finding policy.unseen tells this
-        target = next(
-            (p.definition.get("alternate-exchange") for p in broker.policies if p.name == inbound.policy), None
-        )
+            return  # The finding policy.unseen reports this.
+        policy = _find_policy(broker.policies, inbound.policy)
+        target = policy.definition.get("alternate-exchange") if policy else None
     if target is None:
         yield finding("alternate.absent", INBOUND)
     elif target != UNROUTED:
         yield finding("alternate.target", INBOUND, target=target)
 
 
+def _compare_queues(plan: Plan, broker: BrokerState, handler_seconds: float) -> Iterator[Finding]:
+    for queue in plan.queues:
+        state = broker.queues.get(queue.name)
+        if state is None:
+            yield finding("queue.missing", queue.name)
+            continue
+        yield from _compare_queue(queue, state)
+        if not state.is_policy_known:
+            yield finding("queue.policy_unseen", queue.name)
+            continue
+        policy = plan.policy_for(queue.name, "queues")
+        planned = policy.definition(broker.version) if policy else {}
+        yield from _compare_dead_letters(queue, state)
+        yield from _compare_delivery_limit(queue, state, planned.get("delivery-limit"), broker.version)
+        yield from _compare_limits(queue, state, planned, handler_seconds)
+
+
 def _compare_queue(queue: Queue, state: QueueState) -> Iterator[Finding]:
-    """Yield a wrong type, wrong arguments, and dead letters that are stuck."""
-    name, argument = queue.name, "x-dead-letter-exchange"
+    """Yield a wrong type, unexpected arguments, and dead letters that are stuck."""
     if state.type != "quorum":
-        yield finding("queue.type", name, type=state.type)
-    if extra := sorted(set(state.arguments) - set(queue.arguments) - {argument}):
-        yield finding("queue.argument", name, keys=", ".join(extra))
+        yield finding("queue.type", queue.name, type=state.type)
+    extra_arguments = set(state.arguments) - set(queue.arguments) - {_DEAD_LETTER_ARGUMENT}
+    if extra_arguments:
+        yield finding("queue.argument", queue.name, keys=", ".join(sorted(extra_arguments)))
     if state.hidden:
-        yield finding("queue.hidden", name, count=state.hidden)
+        yield finding("queue.hidden", queue.name, count=state.hidden)
 
 
 def _compare_dead_letters(queue: Queue, state: QueueState) -> Iterator[Finding]:
     """Yield wrong dead-lettering. Strategy, overflow and exchange must all be right to lose nothing."""
-    name, target, argument = queue.name, state.applied("dead-letter-exchange"), "x-dead-letter-exchange"
+    name = queue.name
+    target = state.applied("dead-letter-exchange")  # This is the effective value, from the arguments and the policies.
     if state.applied("overflow") != "reject-publish":
         yield finding("dead_letter.overflow", name)
     if queue.terminal:
         if target is not None:
-            is_cycle = target in (name, INBOUND)  # the exchange of the same name, or the way of all messages
+            is_cycle = target in (name, INBOUND)  # Both exchanges lead back to this queue.
             yield finding("dead_letter.cycle" if is_cycle else "dead_letter.unexpected", name, target=target)
         return
-    if argument in state.arguments:
+    if _DEAD_LETTER_ARGUMENT in state.arguments:
         yield finding("dead_letter.argument", name, "warning" if target == DEAD else None, target=target)
     elif target is None:
         yield finding("dead_letter.absent", name)
@@ -159,60 +201,81 @@ def _compare_dead_letters(queue: Queue, state: QueueState) -> Iterator[Finding]:
         yield finding("dead_letter.strategy", name)
 
 
-def _compare_limits(
-    queue: Queue, state: QueueState, plan: Plan, version: Version, handler_seconds: float
+def _compare_delivery_limit(
+    queue: Queue, state: QueueState, planned_limit: str | int | None, version: Version
 ) -> Iterator[Finding]:
-    name, policy = queue.name, plan.policy_for(queue.name, "queues")
-    planned = policy.definition(version) if policy else {}
-    limit, limit_planned = state.applied("delivery-limit"), planned.get("delivery-limit")
+    limit = state.applied("delivery-limit")
     is_unlimited = isinstance(limit, int) and limit < 0
     if limit is None or (is_unlimited and not queue.terminal):
-        is_deleted = queue.terminal and version >= (4, 0)  # by the default of RabbitMQ 4, after 20 deliveries
-        yield finding("delivery_limit.absent", name, "loses_messages" if is_deleted else None)
-    elif isinstance(limit, int) and isinstance(limit_planned, int) and not is_unlimited and limit < limit_planned:
-        yield finding("delivery_limit.low", name, limit=limit, planned=limit_planned)
+        drops_messages = queue.terminal and version >= (4, 0)  # By default, RabbitMQ 4 does so after 20 deliveries.
+        yield finding("delivery_limit.absent", queue.name, "loses_messages" if drops_messages else None)
+    elif isinstance(limit, int) and isinstance(planned_limit, int) and 0 <= limit < planned_limit:
+        yield finding("delivery_limit.low", queue.name, limit=limit, planned=planned_limit)
+
+
+def _compare_limits(
+    queue: Queue, state: QueueState, planned: Mapping[str, str | int], handler_seconds: float
+) -> Iterator[Finding]:
+    """Yield a missing size limit, any expiry, and a consumer timeout that is too short for a handler."""
+    name = queue.name
     if state.applied("max-length-bytes") is None:
         yield finding("length.unbounded", name)
     if state.applied("expires") is not None:
         yield finding("expiry.queue", name)
     if state.applied("message-ttl") is not None:
         yield finding("expiry.messages", name)
-    timeout = state.applied("consumer-timeout")
-    if isinstance(timeout, int) and timeout <= handler_seconds * 1000:
-        yield finding("consumer_timeout.short", name, seconds=timeout / 1000, handler_seconds=handler_seconds)
-    elif timeout is None and "consumer-timeout" in planned:
+    timeout_ms = state.applied("consumer-timeout")
+    if isinstance(timeout_ms, int) and timeout_ms <= handler_seconds * 1000:
+        yield finding("consumer_timeout.short", name, seconds=timeout_ms / 1000, handler_seconds=handler_seconds)
+    elif timeout_ms is None and "consumer-timeout" in planned:
         yield finding("consumer_timeout.unseen", name)
 
 
 def _compare_policy(policy: Policy, broker: BrokerState) -> Iterator[Finding]:
-    """Yield what keeps a planned policy from working. RabbitMQ applies one policy to a queue: the one of highest priority."""
-    name, is_queue = policy.name, policy.applies_to == "queues"
-    state = (broker.queues if is_queue else broker.exchanges).get(name)
+    """Yield what keeps a planned policy from working. RabbitMQ applies only the matching policy with the highest priority."""
+    name = policy.name  # Each policy is named after its queue or exchange.
+    state = broker.queues.get(name) if policy.applies_to == "queues" else broker.exchanges.get(name)
     if state is None or (isinstance(state, QueueState) and not state.is_policy_known):
         return
-    policies = {one.name: one for one in broker.policies or ()}
     if not state.policy:
         yield finding("policy.missing", name)
     elif state.policy != name:
-        other = policies.get(state.policy)
-        severity = _severity(policy, other, broker.version) if other else None
+        winner = _find_policy(broker.policies, state.policy)
+        severity = _rate_override(policy, winner, broker.version) if winner else None
         yield finding("policy.overridden", name, severity, other=state.policy)
-    if own := policies.get(name):
-        planned = policy.definition(broker.version)
-        keys = sorted(k for k in planned.keys() | own.definition.keys() if planned.get(k) != own.definition.get(k))
-        if keys:
-            yield finding("policy.changed", name, "fault" if _ESSENTIAL & set(keys) else None, keys=", ".join(keys))
-        for other in policies.values():
-            if other is not own and other.priority == own.priority and other.fits(name, policy.applies_to):
-                yield finding("policy.tie", name, _severity(policy, other, broker.version), other=other.name)
+    if actual := _find_policy(broker.policies, name):
+        yield from _compare_definition(policy, actual, broker.version)
+        yield from _find_priority_ties(policy, actual, broker)
     if isinstance(state, QueueState) and state.operator_policy:
-        operator = next((one for one in broker.operator_policies or () if one.name == state.operator_policy), None)
-        keys = sorted(operator.definition) if operator else ["settings"]
+        operator_policy = _find_policy(broker.operator_policies, state.operator_policy)
+        keys = sorted(operator_policy.definition) if operator_policy else ["settings"]
         yield finding("operator_policy.tightens", name, other=state.operator_policy, keys=", ".join(keys))
 
 
-def _severity(policy: Policy, other: PolicyState, version: Version) -> Severity:
+def _compare_definition(policy: Policy, actual: PolicyState, version: Version) -> Iterator[Finding]:
+    planned = policy.definition(version)
+    all_keys = planned.keys() | actual.definition.keys()
+    changed_keys = {key for key in all_keys if planned.get(key) != actual.definition.get(key)}
+    if changed_keys:
+        severity: Severity | None = "fault" if changed_keys & _ESSENTIAL_KEYS else None
+        yield finding("policy.changed", policy.name, severity, keys=", ".join(sorted(changed_keys)))
+
+
+def _find_priority_ties(policy: Policy, actual: PolicyState, broker: BrokerState) -> Iterator[Finding]:
+    """Yield the other matching policies with the same priority. RabbitMQ may apply any of them."""
+    for other in broker.policies or ():
+        if other is not actual and other.priority == actual.priority and other.fits(policy.name, policy.applies_to):
+            yield finding("policy.tie", policy.name, _rate_override(policy, other, broker.version), other=other.name)
+
+
+def _find_policy(policies: Sequence[PolicyState] | None, name: str) -> PolicyState | None:
+    return next((policy for policy in policies or () if policy.name == name), None)
+
+
+def _rate_override(policy: Policy, other: PolicyState, version: Version) -> Severity:
     """Return how bad it is when another policy applies instead."""
     planned = policy.definition(version)
-    keeps = all(other.definition.get(key) == value for key, value in planned.items() if key in _ESSENTIAL)
-    return "fault" if keeps else "loses_messages"
+    has_essential_keys = all(
+        other.definition.get(key) == value for key, value in planned.items() if key in _ESSENTIAL_KEYS
+    )
+    return "fault" if has_essential_keys else "loses_messages"

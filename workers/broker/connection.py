@@ -1,4 +1,7 @@
-"""Open connections to RabbitMQ, and turn deliveries into envelopes."""
+"""Open connections to RabbitMQ, translate their errors, and convert deliveries into envelopes.
+
+An *envelope* is a message's undecoded body with its sanitized properties. ``BrokerAway`` means temporarily unavailable.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ from messages.tls import client_context, why_untrusted
 from workers.broker.amqp_frames import BufferedTransport
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 
-_HEARTBEAT_SECONDS = 15  # three missing heartbeats close a connection; the URL may set another time (?heartbeat=30)
+_HEARTBEAT_SECONDS = 15  # Three missed heartbeats close a connection. The URL can override this (?heartbeat=30).
 _NO_HEADERS: Mapping[str, Any] = {}
 _HEADER_CHARS_MAX = 255  # AMQP limits the length of properties, but not of headers
 
@@ -44,28 +47,30 @@ async def open_connection(
         BrokerAway: the broker does not answer in time.
     """
     with with_our_errors(amqp_url):
-        *others, last = await _addresses(URL(amqp_url))
-    for address in others:
+        *first_addresses, last_address = await _resolve_addresses(URL(amqp_url))
+    for address in first_addresses:
         with suppress(BrokerAway), with_our_errors(amqp_url):
-            return await _open_at(address, URL(amqp_url), name, timeout_seconds, intake)
+            return await _connect(address, URL(amqp_url), name, timeout_seconds, intake)
     with with_our_errors(amqp_url):
-        return await _open_at(last, URL(amqp_url), name, timeout_seconds, intake)
+        return await _connect(last_address, URL(amqp_url), name, timeout_seconds, intake)
 
 
-async def _addresses(url: URL) -> list[str]:
+async def _resolve_addresses(url: URL) -> list[str]:
     """Return the addresses of the broker in random order, so that its nodes get equally many connections."""
-    found = await asyncio.get_running_loop().getaddrinfo(url.host or "localhost", url.port, type=socket.SOCK_STREAM)
-    addresses = [str(place[0]) for *_, place in found]
+    address_infos = await asyncio.get_running_loop().getaddrinfo(
+        url.host or "localhost", url.port, type=socket.SOCK_STREAM
+    )
+    addresses = [str(socket_address[0]) for *_, socket_address in address_infos]
     random.shuffle(addresses)
     return addresses
 
 
-async def _open_at(
+async def _connect(
     address: str, url: URL, name: str, timeout_seconds: float, intake: DeliveryBuffer | None
 ) -> AbstractConnection:
     if "heartbeat" not in url.query:
         url = url.update_query(heartbeat=_HEARTBEAT_SECONDS)
-    tls = await asyncio.to_thread(_tls_context, url) if url.scheme == "amqps" else None
+    tls = await asyncio.to_thread(_build_tls_context, url) if url.scheme == "amqps" else None
     connection = aio_pika.Connection(
         url.with_host(address), ssl_context=tls, client_properties={"connection_name": name}
     )
@@ -83,24 +88,25 @@ async def _open_at(
     return connection
 
 
-def _tls_context(url: URL) -> ssl.SSLContext:
-    """Return the context that the address asks for. aiormq ignores these parameters when it gets a context."""
-    asked = url.query
+def _build_tls_context(url: URL) -> ssl.SSLContext:
+    """Build the TLS context from the URL's query parameters. aiormq ignores them when it is given a context."""
+    options = url.query
     try:
-        authorities = base64.b64decode(asked.get("cadata", "")) or None
-        context = client_context(asked.get("cafile"), capath=asked.get("capath"), cadata=authorities)
-        if certificate := asked.get("certfile"):
-            context.load_cert_chain(certificate, asked.get("keyfile"))
+        authorities = base64.b64decode(options.get("cadata", "")) or None
+        context = client_context(options.get("cafile"), capath=options.get("capath"), cadata=authorities)
+        if certificate := options.get("certfile"):
+            context.load_cert_chain(certificate, options.get("keyfile"))
     except (OSError, ValueError) as error:
         raise Misconfigured(f"A certificate file of the AMQP URL cannot be used ({type(error).__name__}).") from None
-    if asked.get("no_verify_ssl", "0") != "0":
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if options.get("no_verify_ssl", "0") != "0":
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
     return context
 
 
 @contextmanager
 def with_our_errors(amqp_url: str) -> Iterator[None]:
-    """Turn connection errors of aio-pika, aiormq and the system into errors of this programme.
+    """Turn connection errors of aio-pika, aiormq and the system into errors of this program.
 
     Raises:
         Misconfigured: the login or the virtual host is refused.
@@ -115,14 +121,18 @@ def with_our_errors(amqp_url: str) -> Iterator[None]:
         raise Misconfigured(
             "RabbitMQ refuses the virtual host in the AMQP URL. It does not exist, or the user has no permission there."
         ) from error
-    except (AMQPConnectionError, OSError, StopAsyncIteration) as error:  # aiormq's last one: cut while it logged in
-        if why := why_untrusted(error):
+    except (
+        AMQPConnectionError,
+        OSError,
+        StopAsyncIteration,
+    ) as error:  # aiormq raises the last one for a cut during login.
+        if reason := why_untrusted(error):
             raise Misconfigured(
-                f"RabbitMQ shows a certificate that this machine does not trust: {why}. ?cafile=… in the AMQP URL names an "
+                f"RabbitMQ shows a certificate that this machine does not trust: {reason}. ?cafile=… in the AMQP URL names an "
                 "authority of your own. ?no_verify_ssl=1 and PMP_UNVERIFIED_HOSTS allow an unverified connection."
             ) from error
-        place = urlsplit(amqp_url).netloc.rpartition("@")[2]  # without the login
-        raise BrokerAway(f"RabbitMQ does not answer at {place} ({type(error).__name__}).") from error
+        host_and_port = urlsplit(amqp_url).netloc.rpartition("@")[2]  # without the login
+        raise BrokerAway(f"RabbitMQ does not answer at {host_and_port} ({type(error).__name__}).") from error
 
 
 @contextmanager
@@ -143,40 +153,42 @@ def as_broker_away() -> Iterator[None]:
 
 def to_envelope(message: Delivered) -> Envelope:
     """Return the envelope of a delivery. This never fails, whatever the sender wrote."""
-    said = message.properties
-    headers = said.get("headers") or _NO_HEADERS
-    kind = kind_of(said, message.routing_key)
+    properties = message.properties
+    headers = properties.get("headers") or _NO_HEADERS
+    kind = kind_of(properties, message.routing_key)
+    oversized = message.whole  # This is the size and digest of a body that was too large to keep, or None.
     envelope = Envelope(
-        message_id=_text(said.get("message_id")),
+        message_id=_sanitize(properties.get("message_id")),
         kind=kind,
-        sender=_text(said.get("user_id")) or UNKNOWN_SENDER,
+        sender=_sanitize(properties.get("user_id")) or UNKNOWN_SENDER,
         body=message.body,
-        content_type=_text(said.get("content_type")) or JSON,
-        content_encoding=_text(said.get("content_encoding")),
-        sent_at=said.get("timestamp"),
-        app_id=_text(said.get("app_id")),
-        correlation_id=_text(said.get("correlation_id")),
-        reply_to=_text(said.get("reply_to")),
-        file_name=_text(headers.get("file_name"))[:_HEADER_CHARS_MAX],
-        whole=message.whole and Whole(message.whole.size, digest_of(message.whole.digest.encode(), kind)),
-        sealed_with=_text(headers.get("sealed_with"))[:_HEADER_CHARS_MAX],
+        content_type=_sanitize(properties.get("content_type")) or JSON,
+        content_encoding=_sanitize(properties.get("content_encoding")),
+        sent_at=properties.get("timestamp"),
+        app_id=_sanitize(properties.get("app_id")),
+        correlation_id=_sanitize(properties.get("correlation_id")),
+        reply_to=_sanitize(properties.get("reply_to")),
+        file_name=_sanitize(headers.get("file_name"))[:_HEADER_CHARS_MAX],
+        whole=oversized and Whole(oversized.size, digest_of(oversized.digest.encode(), kind)),
+        sealed_with=_sanitize(headers.get("sealed_with"))[:_HEADER_CHARS_MAX],
     )
     return envelope if envelope.message_id else envelope.with_derived_id()
 
 
 def kind_of(properties: Mapping[str, Any], routing_key: str) -> str:
     """Return the kind of a message: its type, or else its routing key."""
-    return _text(properties.get("type")) or _text(routing_key)
+    return _sanitize(properties.get("type")) or _sanitize(routing_key)
 
 
-def _text(value: object) -> str:
+def _sanitize(value: object) -> str:
+    """Return a property as a string without unprintable characters. A value that is not text becomes empty."""
     if not value:
         return ""
     if isinstance(value, bytes):
         value = value.decode("utf-8", "replace")
     text = value if isinstance(value, str) else ""
-    # Each message has ten texts, nearly all clean. So this check first makes it 10 times faster.
-    return text if text.isprintable() else "".join(c for c in text if c.isprintable())
+    # Each message has ten strings, and nearly all are clean. Checking that first is ten times faster.
+    return text if text.isprintable() else "".join(char for char in text if char.isprintable())
 
 
 @asynccontextmanager
@@ -193,7 +205,7 @@ async def connected(amqp_url: str, timeout_seconds: float) -> AsyncIterator[Abst
 
 
 async def refuse_wrong_login(amqp_url: str) -> None:
-    """Refuse to start if RabbitMQ refuses the login. If it is only away, the process waits for it later.
+    """Refuse to start if RabbitMQ refuses the login. If it is only unavailable, the process waits for it later.
 
     Raises:
         Misconfigured: the login or the virtual host is refused.

@@ -1,8 +1,9 @@
-"""Mark a virtual host with the id of its database.
+"""Mark a RabbitMQ virtual host with the id of its database, so that two databases never share one virtual host.
 
-The mark is an exchange that routes nothing. RabbitMQ keeps it on every node and in exported definitions. The id is in its
-argument ``alternate-exchange``, the only one that RabbitMQ compares: the first declaration wins, and the refusal of any other
-quotes the winner. So claiming is atomic, and needs neither the management API nor a publish, which an alarm would block.
+The marker is an exchange that routes nothing. RabbitMQ keeps it on every node and in exported definitions. The id is in its
+argument ``alternate-exchange``, the only one that RabbitMQ compares: the first declaration wins, and the error for any different
+declaration quotes the winner's value. So claiming is atomic. It needs neither the management API nor a publish, which a resource
+alarm would block.
 """
 
 from __future__ import annotations
@@ -48,16 +49,17 @@ class Mark:
     async def read(self) -> str | None:
         """Return the id of the host's database, or None if the host has no mark."""
         try:
-            async with self._asking() as channel:
+            async with self._open_channel() as channel:
                 await channel.get_exchange(MARK)
         except ChannelNotFoundEntity:
             return None
+        # AMQP cannot read an exchange's arguments. A claim with a random id fails, and the error reveals the real id.
         return await self.claim(new_id())
 
     async def claim(self, store_id: str) -> str:
         """Mark the host with this id, unless it has a mark. Return the id that it has now."""
         try:
-            async with self._asking() as channel:
+            async with self._open_channel() as channel:
                 await channel.declare_exchange(
                     MARK,
                     "fanout",
@@ -66,9 +68,9 @@ class Mark:
                     arguments={"alternate-exchange": CANARY_PREFIX + store_id},
                 )
         except ChannelPreconditionFailed as refusal:
-            for quoted in _QUOTED_ID.findall(str(refusal)):
-                if quoted != store_id:
-                    return str(quoted)
+            for quoted_id in _QUOTED_ID.findall(str(refusal)):
+                if quoted_id != store_id:
+                    return str(quoted_id)
             raise MarkRefused(
                 f"The exchange {MARK} does not name this database. Check PMP_STORE. If it is right, run `pmp topology claim`."
             ) from refusal
@@ -76,7 +78,7 @@ class Mark:
 
     async def remove(self) -> None:
         """Leave the host without a mark."""
-        async with self._asking() as channel:
+        async with self._open_channel() as channel:
             await channel.exchange_delete(MARK)
 
     async def aclose(self) -> None:
@@ -84,14 +86,15 @@ class Mark:
         await self._channel.close()
 
     @asynccontextmanager
-    async def _asking(self) -> AsyncIterator[AbstractChannel]:
+    async def _open_channel(self) -> AsyncIterator[AbstractChannel]:
+        """Provide the channel with a timeout. Translate its errors, except for the two that the callers expect."""
         try:
             channel = await self._channel.open()
             async with asyncio.timeout(_ANSWER_SECONDS):
                 with as_broker_away():
                     yield channel
         except (AMQPError, ChannelInvalidStateError, OSError) as error:
-            await self.aclose()  # a refusal has closed the channel
+            await self.aclose()  # A refusal has closed the channel.
             if isinstance(error, ChannelNotFoundEntity | ChannelPreconditionFailed):
                 raise
             if isinstance(error, ChannelAccessRefused):

@@ -1,4 +1,7 @@
-"""Declare the plan on a broker: exchanges, queues and bindings by AMQP, policies by the management API."""
+"""Declare the planned topology on a broker: exchanges, queues and bindings over AMQP, and policies through the management API.
+
+The *journal* is an optional stream that keeps a copy of recent messages for recovery from a backup.
+"""
 
 from __future__ import annotations
 
@@ -56,19 +59,17 @@ async def declare(
         raise Misconfigured(NO_MANAGEMENT)
     broker = await management.snapshot()
     has_journal = journal or JOURNAL in broker.queues
-    planned = _differences(plan, broker, has_journal=has_journal)
+    planned_changes = _list_changes(plan, broker, has_journal=has_journal)
     try:
-        async with asyncio.timeout(DECLARE_SECONDS), _channel(url_or_connection) as channel:
+        async with asyncio.timeout(DECLARE_SECONDS), _open_channel(url_or_connection) as channel:
             for exchange in plan.exchanges:
                 await channel.declare_exchange(exchange.name, exchange.kind, durable=True)
             for policy in plan.policies:
-                if not _exists(policy, broker):
+                if not _is_up_to_date(policy, broker):
                     await management.put_policy(policy, broker.version)
             await _declare_queues(channel, plan)
             if has_journal:
-                declared = await channel.declare_queue(JOURNAL, durable=True, arguments=dict(JOURNAL_ARGUMENTS))
-                for binding in journal_bindings(plan):
-                    await declared.bind(binding.exchange, binding.routing_key)
+                await _declare_journal(channel, plan)
     except ChannelPreconditionFailed as error:
         raise Misconfigured(
             f"A queue or exchange of this name has other properties. Delete it, then declare again. RabbitMQ says: {error}"
@@ -77,7 +78,7 @@ async def declare(
         raise Misconfigured(f"RabbitMQ refuses the declaration: {error}") from error
     except (AMQPConnectionError, TimeoutError) as error:
         raise BrokerAway(f"The connection to RabbitMQ was lost while declaring ({type(error).__name__}).") from error
-    return planned
+    return planned_changes
 
 
 async def changes(management: Management | None, plan: Plan, *, journal: bool = False) -> tuple[Change, ...]:
@@ -85,7 +86,7 @@ async def changes(management: Management | None, plan: Plan, *, journal: bool = 
     if management is None:
         raise Misconfigured(NO_MANAGEMENT)
     broker = await management.snapshot()
-    return _differences(plan, broker, has_journal=journal or JOURNAL in broker.queues)
+    return _list_changes(plan, broker, has_journal=journal or JOURNAL in broker.queues)
 
 
 async def _declare_queues(channel: AbstractChannel, plan: Plan) -> None:
@@ -96,34 +97,46 @@ async def _declare_queues(channel: AbstractChannel, plan: Plan) -> None:
                 await declared.bind(binding.exchange, binding.routing_key)
 
 
+async def _declare_journal(channel: AbstractChannel, plan: Plan) -> None:
+    stream = await channel.declare_queue(JOURNAL, durable=True, arguments=dict(JOURNAL_ARGUMENTS))
+    for binding in journal_bindings(plan):
+        await stream.bind(binding.exchange, binding.routing_key)
+
+
 @asynccontextmanager
-async def _channel(broker: str | AbstractConnection) -> AsyncIterator[AbstractChannel]:
+async def _open_channel(broker: str | AbstractConnection) -> AsyncIterator[AbstractChannel]:
     """Open a channel. A given connection stays open afterwards."""
     opening = connected(broker, CONNECT_SECONDS) if isinstance(broker, str) else nullcontext(broker)
     async with opening as connection, connection.channel() as channel:
         yield channel
 
 
-def _differences(plan: Plan, broker: BrokerState, *, has_journal: bool) -> tuple[Change, ...]:
-    known, actual = {policy.name for policy in broker.policies or ()}, broker.queue_bindings
-    queues = [queue.name for queue in plan.queues] + [JOURNAL] * has_journal
-    return (
-        *(Change("create", "exchange", e.name) for e in plan.exchanges if e.name not in broker.exchanges),
-        *(
-            Change("change" if policy.name in known else "create", "policy", policy.name)
-            for policy in plan.policies
-            if not _exists(policy, broker)
-        ),
-        *(Change("create", "queue", queue) for queue in queues if queue not in broker.queues),
-        *(
-            Change("create", "binding", f"{b.exchange} --{b.routing_key}--> {b.queue}")
-            for b in (*plan.bindings, *(journal_bindings(plan) if has_journal else ()))
-            if b not in actual
-        ),
-    )
+def _list_changes(plan: Plan, broker: BrokerState, *, has_journal: bool) -> tuple[Change, ...]:
+    queue_names = [queue.name for queue in plan.queues]
+    bindings = list(plan.bindings)
+    if has_journal:
+        queue_names.append(JOURNAL)
+        bindings += journal_bindings(plan)
+    existing_policies = {policy.name for policy in broker.policies or ()}
+    existing_bindings = broker.queue_bindings
+
+    needed = []
+    for exchange in plan.exchanges:
+        if exchange.name not in broker.exchanges:
+            needed.append(Change("create", "exchange", exchange.name))
+    for policy in plan.policies:
+        if not _is_up_to_date(policy, broker):
+            needed.append(Change("change" if policy.name in existing_policies else "create", "policy", policy.name))
+    for name in queue_names:
+        if name not in broker.queues:
+            needed.append(Change("create", "queue", name))
+    for binding in bindings:
+        if binding not in existing_bindings:
+            needed.append(Change("create", "binding", f"{binding.exchange} --{binding.routing_key}--> {binding.queue}"))
+    return tuple(needed)
 
 
-def _exists(policy: Policy, broker: BrokerState) -> bool:
-    """Tell whether the broker has the policy exactly as planned."""
+def _is_up_to_date(policy: Policy, broker: BrokerState) -> bool:
+    """Return whether the broker has the policy exactly as planned."""
     planned = {"name": policy.name} | policy.body(broker.version)
-    return any(one.model_dump(by_alias=True) == planned for one in broker.policies or ())
+    return any(actual.model_dump(by_alias=True) == planned for actual in broker.policies or ())

@@ -1,4 +1,4 @@
-"""Write the plan as RabbitMQ definitions. A broker imports them at its start or through its management API.
+"""Write the planned topology as RabbitMQ definitions. A broker imports them at its start or through its management API.
 
 ``python -m workers.broker.definitions FOLDER`` writes the files of ``deploy/rabbitmq``. Every version from 3.10 accepts the base.
 A newer broker also imports the overlay of its version. The files contain no users, because users have password hashes.
@@ -16,12 +16,13 @@ from pathlib import Path
 from workers.broker.topology import EVENTS, INBOUND, OLDEST, Binding, Plan, Policy, Version, plan
 
 CANARY_PREFIX = "pmp.doctor."
-"""Queues for test messages of the doctor, and the mark of the database. The workers' user may declare only these."""
+"""The prefix of the test queues of `pmp doctor` and of the database marker. The workers' user may declare only such names."""
 
 CANARY_KEY_PREFIX = "doctor.canary."
-"""Routing keys of test messages. No family is called ``doctor``, so no worker receives them."""
+"""Routing keys of test messages. No message type begins with ``doctor``, so no worker receives them."""
 
 NOTHING = "^$"
+"""The permission pattern that allows nothing."""
 
 
 Json = str | int | bool | list["Json"] | dict[str, "Json"]
@@ -34,10 +35,12 @@ def definitions(topology: Plan, broker_version: Version) -> dict[str, Json]:
     """Return the definitions that a broker of this version must import. The version decides which keys the policies have."""
     return {
         "vhosts": [{"name": VHOST}],
-        "exchanges": [_durable(one.name, type=one.kind, internal=False) for one in topology.exchanges],
-        "queues": [_durable(one.name, arguments={**one.arguments}) for one in topology.queues],
-        "bindings": [_binding(binding) for binding in topology.bindings],
-        "policies": [_policy(policy, broker_version) for policy in topology.policies],
+        "exchanges": [
+            _define_durable(exchange.name, type=exchange.kind, internal=False) for exchange in topology.exchanges
+        ],
+        "queues": [_define_durable(queue.name, arguments={**queue.arguments}) for queue in topology.queues],
+        "bindings": [_define_binding(binding) for binding in topology.bindings],
+        "policies": [_define_policy(policy, broker_version) for policy in topology.policies],
     }
 
 
@@ -45,7 +48,7 @@ def overlay(topology: Plan, broker_version: Version) -> dict[str, Json]:
     """Return the policies that have more keys in this version. They replace those of the base."""
     return {
         "policies": [
-            _policy(policy, broker_version)
+            _define_policy(policy, broker_version)
             for policy in topology.policies
             if policy.definition(broker_version) != policy.definition(OLDEST)
         ]
@@ -55,17 +58,25 @@ def overlay(topology: Plan, broker_version: Version) -> dict[str, Json]:
 def files(topology: Plan) -> Mapping[str, str]:
     """Return the text of each definitions file by its name. The names sort in the order of import."""
     versions = {setting.since for policy in topology.policies for setting in policy.settings} - {OLDEST}
-    written = {"definitions-base.json": definitions(topology, OLDEST)}
-    written |= {f"overlay-{major}.{minor}.json": overlay(topology, (major, minor)) for major, minor in sorted(versions)}
-    return {name: json.dumps(content, indent=2) + "\n" for name, content in written.items()}
+    content_by_name = {"definitions-base.json": definitions(topology, OLDEST)}
+    content_by_name |= {
+        f"overlay-{major}.{minor}.json": overlay(topology, (major, minor)) for major, minor in sorted(versions)
+    }
+    return {name: json.dumps(content, indent=2) + "\n" for name, content in content_by_name.items()}
 
 
-def _durable(name: str, **more: Json) -> Json:
-    shared: dict[str, Json] = {"name": name, "vhost": VHOST, "durable": True, "auto_delete": False, "arguments": {}}
-    return shared | more
+def _define_durable(name: str, **extra_fields: Json) -> Json:
+    common_fields: dict[str, Json] = {
+        "name": name,
+        "vhost": VHOST,
+        "durable": True,
+        "auto_delete": False,
+        "arguments": {},
+    }
+    return common_fields | extra_fields
 
 
-def _binding(binding: Binding) -> Json:
+def _define_binding(binding: Binding) -> Json:
     return {
         "source": binding.exchange,
         "vhost": VHOST,
@@ -76,45 +87,46 @@ def _binding(binding: Binding) -> Json:
     }
 
 
-def _policy(policy: Policy, version: Version) -> Json:
+def _define_policy(policy: Policy, version: Version) -> Json:
     return {"name": policy.name, "vhost": VHOST} | policy.body(version)
 
 
 def permissions_of(publishers: Mapping[str, Iterable[str]], *, vhost: str) -> dict[str, Json]:
-    """Return the permissions of broker users that may publish exactly these kinds (rule 61).
+    """Return the permissions that let each broker user publish exactly its kinds of message (rule 61).
 
-    Each may also have queues of its own, for answers and events. To bind one, it must write to the queue and read the exchange.
-    A user that only reports for pharmacies reads no events, because they tell of other people's accounts.
+    Each user may also have its own queues, for replies and events. To bind one, it must write to the queue and read the exchange.
+    A user that only reports for pharmacies may not read events, because they concern other people's accounts.
     """
-    kinds_of = {user: sorted(kinds) for user, kinds in publishers.items()}
-    subscribers = {
-        user for user, kinds in kinds_of.items() if not all(one.startswith("dispensation.") for one in kinds)
-    }
-    own = {user: _own_names(user, publishers) for user in publishers}
-    patterns = {user: "|".join(map(re.escape, kinds)) for user, kinds in kinds_of.items()}
-    return {
-        "permissions": [
+    permissions: list[Json] = []
+    topic_permissions: list[Json] = []
+    for user, allowed_kinds in publishers.items():
+        kinds = sorted(allowed_kinds)
+        own_queues = _build_own_queue_pattern(user, publishers)
+        is_pharmacy_sender = all(kind.startswith("dispensation.") for kind in kinds)
+        permissions.append(
             {
                 "user": user,
                 "vhost": vhost,
-                "configure": names,
-                "write": f"^{re.escape(INBOUND)}$|{names}",
-                "read": f"^{re.escape(EVENTS)}$|{names}" if user in subscribers else names,
+                "configure": own_queues,
+                "write": f"^{re.escape(INBOUND)}$|{own_queues}",
+                "read": own_queues if is_pharmacy_sender else f"^{re.escape(EVENTS)}$|{own_queues}",
             }
-            for user, names in own.items()
-        ],
-        "topic_permissions": [
-            {"user": user, "vhost": vhost, "exchange": INBOUND, "write": f"^({pattern})$", "read": NOTHING}
-            for user, pattern in patterns.items()
-        ],
-    }
+        )
+        routing_keys = "|".join(map(re.escape, kinds))
+        topic_permissions.append(
+            {"user": user, "vhost": vhost, "exchange": INBOUND, "write": f"^({routing_keys})$", "read": NOTHING}
+        )
+    return {"permissions": permissions, "topic_permissions": topic_permissions}
 
 
-def _own_names(user: str, users: Iterable[str]) -> str:
-    """Return the pattern for ``portal`` and ``portal.…``, without the names of a user ``portal.east``, of us and of RabbitMQ."""
-    longer = [rf"{re.escape(other)}(\.|$)" for other in sorted(users) if other.startswith(f"{user}.")]
-    taken = "|".join([r"pmp\.", r"amq\.", *longer])
-    return rf"^(?!{taken}){re.escape(user)}(\.|$)"
+def _build_own_queue_pattern(user: str, users: Iterable[str]) -> str:
+    """Return the pattern for a user's own queues, such as ``portal`` and ``portal.replies``.
+
+    It excludes the names of the workers, of RabbitMQ, and of a user with a longer name, such as ``portal.east``.
+    """
+    longer_user_names = [rf"{re.escape(other)}(\.|$)" for other in sorted(users) if other.startswith(f"{user}.")]
+    reserved = "|".join([r"pmp\.", r"amq\.", *longer_user_names])
+    return rf"^(?!{reserved}){re.escape(user)}(\.|$)"
 
 
 def main(folder: str) -> None:

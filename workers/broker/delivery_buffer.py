@@ -1,4 +1,4 @@
-"""Hold deliveries, and write their bodies to the disk when there are too many bytes: AMQP's prefetch counts messages only."""
+"""Buffer deliveries, and spill their bodies to disk above a memory limit. AMQP's prefetch limits only the number of messages."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ BodyBytesMax = Callable[[Mapping[str, Any], str], int]
 
 
 class DeliveryBuffer(asyncio.Queue[Delivered]):
-    """Holds the deliveries of one connection from their arrival to their acknowledgement.
+    """Holds the deliveries of one connection from their arrival to their acknowledgment.
 
-    The bodies in memory have at most ``held_bytes_max``, and one body more. Further bodies wait in an unnamed file, which ends
-    with the process. The connection cannot pause instead, because RabbitMQ closes it after 30 seconds.
+    The bodies in memory total at most ``held_bytes_max`` plus one body. Additional bodies wait in fixed-size slots of a sparse
+    temporary file. The connection cannot stop reading instead, because RabbitMQ would close it after 30 seconds.
     """
 
     _queue: deque[Delivered]
@@ -46,14 +46,17 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
     def __init__(self, held_bytes_max: int, body_bytes_max: BodyBytesMax | None = None) -> None:
         super().__init__()
         self.body_bytes_max = body_bytes_max
-        self._held_bytes, self._held_bytes_max = 0, held_bytes_max
+        self._held_bytes = 0
+        self._held_bytes_max = held_bytes_max
         self._file: IO[bytes] | None = None
         self._on_disk: dict[int, tuple[int, int]] = {}
         """The slot in the file and the size, by delivery tag."""
         self._slots_free: list[int] = []
         self._is_closed = False
-        self.taken = self.released = 0
-        """How many deliveries have arrived, and how many of them are acknowledged."""
+        self.taken = 0
+        """How many deliveries have arrived."""
+        self.released = 0
+        """How many deliveries have been acknowledged."""
 
     def take(self, one: Delivered) -> None:
         """Add a delivery."""
@@ -61,20 +64,20 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
             return
         if self._held_bytes > self._held_bytes_max and len(one.body) > _SMALL_BYTES:
             with suppress(OSError):  # the disk is full, so the body stays in memory
-                self._write(one)
+                self._spill_to_disk(one)
                 one = one._replace(body=b"")
         self._held_bytes += len(one.body)
         self.taken += 1
         self.put_nowait(one)
 
     def peek(self, most: int) -> list[Delivered]:
-        """Return those of the next so many messages whose bodies are in memory. They stay in the buffer."""
-        return [one for one in islice(self._queue, most) if one.tag not in self._on_disk]
+        """Return the next deliveries, up to the limit, without removing them. Those whose bodies are on disk are left out."""
+        return [delivery for delivery in islice(self._queue, most) if delivery.tag not in self._on_disk]
 
     def release(self, batch: Iterable[Delivered]) -> None:
         """Remove acknowledged messages."""
-        for one in batch:
-            self._held_bytes -= len(one.body)
+        for delivery in batch:
+            self._held_bytes -= len(delivery.body)
             self.released += 1
             self.task_done()
 
@@ -86,20 +89,22 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
 
     def _get(self) -> Delivered:
         """Return the next message with its body. ``get`` and ``get_nowait`` call this."""
-        one: Delivered = super()._get()
-        if one.tag not in self._on_disk:
-            return one
+        delivery: Delivered = super()._get()
+        if delivery.tag not in self._on_disk:
+            return delivery
         assert self._file is not None
-        slot, size = self._on_disk.pop(one.tag)
+        slot, size = self._on_disk.pop(delivery.tag)
         self._slots_free.append(slot)
         self._held_bytes += size
-        return one._replace(body=os.pread(self._file.fileno(), size, slot * _SLOT_BYTES))
+        return delivery._replace(body=os.pread(self._file.fileno(), size, slot * _SLOT_BYTES))
 
-    def _write(self, one: Delivered) -> None:
+    def _spill_to_disk(self, delivery: Delivered) -> None:
         if self._file is None:
             self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - stays open as long as the connection
         slot = self._slots_free[-1] if self._slots_free else len(self._on_disk)
-        if os.pwrite(self._file.fileno(), one.body, slot * _SLOT_BYTES) < len(one.body):
+        bytes_written = os.pwrite(self._file.fileno(), delivery.body, slot * _SLOT_BYTES)
+        if bytes_written < len(delivery.body):
             raise OSError(errno.ENOSPC, "Only a part was written.")
-        del self._slots_free[-1:]  # only now: a slot that could not be written stays free
-        self._on_disk[one.tag] = slot, len(one.body)
+        if self._slots_free:  # The slot is taken only now, so that it stays free after a failed write.
+            self._slots_free.pop()
+        self._on_disk[delivery.tag] = slot, len(delivery.body)

@@ -1,7 +1,7 @@
-"""Check the broker: compare its state with the plan, and send a message through it.
+"""The checks of `pmp doctor`: compare the broker with the planned topology, and send test messages (canaries) through it.
 
-The management API shows everything except ``rabbitmq.conf``. Without it only AMQP is left: the doctor then checks that queues and
-exchanges exist and that a message arrives.
+The management API shows everything except ``rabbitmq.conf``. Without it, the checks use only AMQP, which shows whether the queues
+and exchanges exist and whether a message arrives.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from workers.broker.topology import EVENTS, INBOUND, Plan
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """The needs of the workers, and the limits of the check."""
+    """What the workers require of the broker, and the timeouts of the checks."""
 
     handler_budget_seconds: float = 300.0
     """The longest time that a handler may need for one delivery."""
@@ -32,6 +32,7 @@ class Examination:
     probe_permissions: bool = True
     """Whether to try each permission. This writes a line for each queue into the broker's log."""
     answer_seconds: float = 10.0
+    """The timeout of each AMQP request."""
     settle_seconds: float = 12.0
     """How long to wait until the management API shows present values. They can be five seconds old."""
 
@@ -45,26 +46,29 @@ async def examine(
         BrokerAway: the broker or its management API does not answer.
         Misconfigured: a URL, password or virtual host is wrong, so nothing could be checked.
     """
-    seconds = examination.answer_seconds
-    found = [] if management is None else await _compare_now(plan, management, examination)
-    async with connected(amqp_url, seconds) as connection:
+    timeout_seconds = examination.answer_seconds
+    findings = [] if management is None else await _compare_when_settled(plan, management, examination)
+    async with connected(amqp_url, timeout_seconds) as connection:
         if management is None:
-            found += [finding("management.absent", "management"), *await find_missing(connection, plan, seconds)]
+            findings.append(finding("management.absent", "management"))
+            findings += await find_missing(connection, plan, timeout_seconds)
         if examination.probe_permissions:
-            found += await find_unreadable(connection, plan, seconds)
+            findings += await find_unreadable(connection, plan, timeout_seconds)
         for exchange in (INBOUND, EVENTS):
-            found.append(await send_canary(connection, exchange, 0, seconds))
+            findings.append(await send_canary(connection, exchange, 0, timeout_seconds))
         if examination.body_bytes_max:
-            found.append(await send_canary(connection, INBOUND, examination.body_bytes_max, seconds))
-    wrong = {one.subject for one in found if one.severity != "good"}
-    found += [finding("queue", queue.name) for queue in plan.queues if queue.name not in wrong]
-    found += [finding("exchange", exchange.name) for exchange in plan.exchanges if exchange.name not in wrong]
-    return worst_first(found)
+            findings.append(await send_canary(connection, INBOUND, examination.body_bytes_max, timeout_seconds))
+    # Each queue and exchange without a problem gets a "good" finding.
+    faulty_names = {result.subject for result in findings if result.severity != "good"}
+    findings += [finding("queue", queue.name) for queue in plan.queues if queue.name not in faulty_names]
+    findings += [finding("exchange", exchange.name) for exchange in plan.exchanges if exchange.name not in faulty_names]
+    return worst_first(findings)
 
 
-async def _compare_now(plan: Plan, management: Management, examination: Examination) -> list[Finding]:
+async def _compare_when_settled(plan: Plan, management: Management, examination: Examination) -> list[Finding]:
+    """Wait until the management API's statistics have caught up, and then compare the broker with the plan."""
     broker = await management.snapshot()
-    with suppress(TimeoutError):  # values that stay different are compared as they are
+    with suppress(TimeoutError):  # Values that never catch up are compared as they are.
         async with asyncio.timeout(examination.settle_seconds):
             while not is_current(plan, broker):
                 await asyncio.sleep(1.0)
@@ -78,7 +82,7 @@ def refuse_to_start(findings: Iterable[Finding]) -> None:
     Raises:
         Misconfigured: names each reason.
     """
-    reasons = [one for one in findings if one.severity == "loses_messages"]
-    if reasons:
-        sentences = " ".join(one.sentence for one in reasons)
-        raise Misconfigured(f"This broker would lose messages. {sentences} {remedy(reasons)}".rstrip())
+    fatal_findings = [result for result in findings if result.severity == "loses_messages"]
+    if fatal_findings:
+        sentences = " ".join(result.sentence for result in fatal_findings)
+        raise Misconfigured(f"This broker would lose messages. {sentences} {remedy(fatal_findings)}".rstrip())

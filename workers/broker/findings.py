@@ -1,4 +1,4 @@
-"""Make the findings of `pmp doctor`. ``findings.toml`` says for each difference what follows and what to do."""
+"""Build the findings of `pmp doctor`, which checks the broker. ``findings.toml`` has each check's severity, effect and remedy."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ Severity = Literal["loses_messages", "fault", "warning", "good"]
 
 ORDER: tuple[Severity, ...] = ("loses_messages", "fault", "warning", "good")
 _Row = tuple[Severity | Literal["depends"], str, str]
+"""A check's default severity, its effect and the action to take. With "depends", the subject decides the severity."""
 _ROW = TypeAdapter(_Row)
 _REDECLARE = "Declare the topology again."
 
@@ -34,27 +35,27 @@ class Finding:
 
 
 def finding(check: str, subject: str, severity: Severity | None = None, **facts: object) -> Finding:
-    """Return the finding of a check, with its usual severity if none is given."""
-    usual, effect, action = _table()[check]
-    if usual == "depends":
-        usual = "loses_messages" if subject in {DEAD, UNROUTED, INBOUND} else "fault"
+    """Return the finding of a check, with its default severity unless one is given. ``facts`` fills in its text."""
+    default_severity, effect, action = _load_checks()[check]
+    if default_severity == "depends":
+        default_severity = "loses_messages" if subject in {DEAD, UNROUTED, INBOUND} else "fault"
     sentence = f"{effect} {action}".strip().format(name=subject, **facts)
-    return Finding(check, severity or usual, subject, sentence)
+    return Finding(check, severity or default_severity, subject, sentence)
 
 
 @cache
-def _table() -> Mapping[str, _Row]:
+def _load_checks() -> Mapping[str, _Row]:
     groups = tomllib.loads(resources.files("workers.broker").joinpath("findings.toml").read_text("utf-8"))
     return {check: _ROW.validate_python(row) for group in groups.values() for check, row in group.items()}
 
 
 def worst_first(findings: Iterable[Finding]) -> list[Finding]:
     """Return the findings in the order in which to repair them."""
-    return sorted(findings, key=lambda one: (ORDER.index(one.severity), one.subject, one.id))
+    return sorted(findings, key=lambda result: (ORDER.index(result.severity), result.subject, result.id))
 
 
 def remedy(findings: Iterable[Finding]) -> str:
     """Return the command that declares the topology again, if a finding asks for that."""
-    if any(_REDECLARE in one.sentence for one in findings):
+    if any(_REDECLARE in result.sentence for result in findings):
         return "→ `pmp topology declare` creates what is missing and corrects what differs. It removes nothing."
     return ""

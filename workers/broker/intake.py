@@ -1,4 +1,7 @@
-"""Check regularly that RabbitMQ accepts messages. What it refuses never reaches the store, so no other check would notice."""
+"""Check regularly that RabbitMQ accepts messages. What it refuses never reaches the store, so no other check would notice.
+
+Each check reports a text to ``Failures``, which raises an operator alert, or None, which clears it.
+"""
 
 from __future__ import annotations
 
@@ -26,56 +29,63 @@ from workers.infrastructure.service_loop import Failures
 
 CHECK_SECONDS: Final = 20.0
 _ANSWER_SECONDS = 10.0
-_FULL_FROM = 0.8
+_FULL_FRACTION = 0.8
 """A quorum queue that was full refuses messages until it is back at this share of its limit."""
 _MAY_BE_FULL = 500
-"""About so many of the largest files fill their queue."""
+"""About this many of the largest files fill their queue. A queue of unknown size is reported from this length on."""
 
 
-class _Filling(QueueState):
+class _QueueUsage(QueueState):
     message_bytes_ready: int | None = None
     """None if the broker collects no statistics."""
 
     def is_full(self, waiting: int) -> bool:
-        """Tell whether the waiting messages are near a limit of the queue."""
-        used = {"max-length": waiting, "max-length-bytes": self.message_bytes_ready or 0}
-        return any(isinstance(most := self.applied(key), int) and used[key] >= most * _FULL_FROM for key in used)
+        """Return whether the waiting messages are near a limit of the queue."""
+        usage_by_limit = {"max-length": waiting, "max-length-bytes": self.message_bytes_ready or 0}
+        for key, usage in usage_by_limit.items():
+            limit = self.applied(key)  # This is the effective value, from the queue's arguments and policies.
+            if isinstance(limit, int) and usage >= limit * _FULL_FRACTION:
+                return True
+        return False
 
 
-_FILLINGS = TypeAdapter(tuple[_Filling, ...])
+_QUEUE_USAGE_LIST = TypeAdapter(tuple[_QueueUsage, ...])
 
 
 class IntakeCheck:
     """Publishes a test message and looks for full queues. ``failures`` takes the results to the store."""
 
     def __init__(self, amqp_url: str, management: Management | None, failures: Failures) -> None:
-        self._management, self._failures = management, failures
+        self._management = management
+        self._failures = failures
         self._channel = PublishingChannel(amqp_url, name="pmp intake check", prepare=self._declare_sink)
         self._sink = ""
-        self._asking: asyncio.Task[Mapping[str, int] | str] | None = None
-        """An open question is not asked again: RabbitMQ does not even notice that a blocked connection closes."""
+        self._pending_probe: asyncio.Task[Mapping[str, int] | str] | None = None
+        """A probe that hangs is kept instead of restarted, because RabbitMQ does not notice when a blocked connection closes."""
 
     async def run_once(self) -> int:
-        """Check once. Return 0, because there is never more to do."""
-        asking = self._asking = self._asking or asyncio.create_task(self._ask())
-        await asyncio.wait([asking], timeout=_ANSWER_SECONDS)
-        if not asking.done():
+        """Check once. Return 0, so that the service loop sleeps."""
+        if self._pending_probe is None:
+            self._pending_probe = asyncio.create_task(self._probe_broker())
+        probe = self._pending_probe
+        await asyncio.wait([probe], timeout=_ANSWER_SECONDS)
+        if not probe.done():
             await self._report("broker", "RabbitMQ confirms no message, as in a disk or memory alarm")
             return 0
-        self._asking = None
-        found = asking.result()
-        if isinstance(found, str):
-            await self._report("broker", found)
+        self._pending_probe = None
+        depths_or_failure = probe.result()
+        if isinstance(depths_or_failure, str):
+            await self._report("broker", depths_or_failure)
         else:
             await self._report("broker", None)
-            await self._check_queues(found)
+            await self._check_queues(depths_or_failure)
         return 0
 
     async def close(self) -> None:
-        """Give up an open question, and close the connection."""
-        if self._asking is not None:
-            self._asking.cancel()
-            await asyncio.wait([self._asking])
+        """Cancel a pending probe, and close the connection."""
+        if self._pending_probe is not None:
+            self._pending_probe.cancel()
+            await asyncio.wait([self._pending_probe])
         await self._channel.close()
 
     async def _declare_sink(self, channel: AbstractChannel) -> None:
@@ -83,9 +93,9 @@ class IntakeCheck:
         self._sink = CANARY_PREFIX + secrets.token_hex(8)
         await channel.declare_queue(self._sink, exclusive=True, arguments={"x-max-length": 0})
 
-    async def _ask(self) -> Mapping[str, int] | str:
-        """Return how many messages wait in each queue, or why RabbitMQ takes none."""
-        waiting = {}
+    async def _probe_broker(self) -> Mapping[str, int] | str:
+        """Publish a test message. Return the number of ready messages in each queue, or a description of the failure."""
+        depths = {}
         try:
             with as_broker_away():
                 channel = await self._channel.open()
@@ -95,28 +105,38 @@ class IntakeCheck:
                         declared = await channel.declare_queue(queue.name, passive=True)
                     except ChannelNotFoundEntity:
                         return f"The queue {queue.name} is missing"
-                    waiting[queue.name] = declared.declaration_result.message_count or 0
+                    depths[queue.name] = declared.declaration_result.message_count or 0
         except PmpError as error:
             return str(error).removesuffix(".")
         except (AMQPError, ChannelInvalidStateError, OSError) as error:
             await self._channel.close()
             return f"RabbitMQ does not take a test message ({type(error).__name__})"
-        return waiting
+        return depths
 
-    async def _check_queues(self, waiting: Mapping[str, int]) -> None:
-        known = await self._fillings() if any(waiting.values()) else {}
-        full = [name for name, number in waiting.items() if number and name in known and known[name].is_full(number)]
-        long = [name for name, number in waiting.items() if number >= _MAY_BE_FULL and name not in known]
+    async def _check_queues(self, depths: Mapping[str, int]) -> None:
+        """Report the queues that are nearly full, and the long ones whose size in bytes is unknown."""
+        usage_by_queue = await self._load_queue_usage() if any(depths.values()) else {}
+        full = []
+        unchecked = []
+        for name, depth in depths.items():
+            usage = usage_by_queue.get(name)
+            if usage is None:
+                if depth >= _MAY_BE_FULL:
+                    unchecked.append(name)
+            elif depth and usage.is_full(depth):
+                full.append(name)
         await self._report("queues", f"Full or nearly full: {', '.join(full)}" if full else None)
-        await self._report("unchecked", f"Long, and perhaps full: {', '.join(long)}" if long else None)
+        await self._report("unchecked", f"Long, and perhaps full: {', '.join(unchecked)}" if unchecked else None)
 
-    async def _fillings(self) -> Mapping[str, _Filling]:
+    async def _load_queue_usage(self) -> Mapping[str, _QueueUsage]:
         """Return the queues whose size and limits the management API tells. AMQP tells neither."""
         if self._management is not None:
             with suppress(PmpError, ValidationError):
                 answer = await self._management.ask("GET", f"queues/{quote(self._management.vhost, safe='')}")
-                return {one.name: one for one in _FILLINGS.validate_json(answer) if one.message_bytes_ready is not None}
+                queues = _QUEUE_USAGE_LIST.validate_json(answer)
+                return {queue.name: queue for queue in queues if queue.message_bytes_ready is not None}
         return {}
 
-    async def _report(self, check: Check, fault: str | None) -> None:
-        await self._failures.report(part_of(check, self._failures.machine), fault)
+    async def _report(self, check: Check, failure: str | None) -> None:
+        component = part_of(check, self._failures.machine)
+        await self._failures.report(component, failure)

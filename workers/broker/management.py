@@ -1,7 +1,7 @@
-"""Ask RabbitMQ's management API.
+"""A client for RabbitMQ's management API. ``BrokerAway`` means that it is temporarily unavailable.
 
-Each request uses a short connection on a thread. ``http.client`` follows no redirects and ignores proxy variables. So the
-password goes only to the named host.
+Each request uses a new connection in a thread. ``http.client`` follows no redirects and ignores proxy variables, so the password
+goes only to the configured host.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ from workers.infrastructure.retry import retrying
 TIMEOUT_SECONDS = 10.0
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
 """More than any virtual host of the workers can list."""
-ATTEMPTS_MAX, FIRST_PAUSE_SECONDS = 4, 0.2
+ATTEMPTS_MAX = 4
+FIRST_PAUSE_SECONDS = 0.2
 """While a virtual host is created or removed, the API answers with 5xx for about a second."""
 
 Kind = TypeVar("Kind", bound=State)
@@ -94,64 +95,63 @@ class Management:
     async def queues(self) -> tuple[QueueState, ...]:
         """Return all queues of the virtual host. Those without statistics get the totals that the queues keep themselves."""
         path = f"queues/{quote(self.vhost, safe='')}"
-        queues = await self._all(QueueState, path)
-        if all(one.is_counted for one in queues):
+        queues = await self._get_list(QueueState, path)
+        if all(queue.is_counted for queue in queues):  # Every queue came with its message counts.
             return queues
-        totals = {
-            one.name: one.model_dump(include=set(COUNTS))
-            for one in await self._all(QueueState, f"{path}?disable_stats=true&enable_queue_totals=true")
-            if one.is_counted
-        }
-        return tuple(one if one.is_counted else one.model_copy(update=totals.get(one.name)) for one in queues)
+        with_totals = await self._get_list(QueueState, f"{path}?disable_stats=true&enable_queue_totals=true")
+        totals = {queue.name: queue.model_dump(include=set(COUNTS)) for queue in with_totals if queue.is_counted}
+        return tuple(queue if queue.is_counted else queue.model_copy(update=totals.get(queue.name)) for queue in queues)
 
     async def snapshot(self) -> BrokerState:
-        """Return the present state of the virtual host.
+        """Return the current state of the virtual host.
 
         Raises:
             BrokerAway: the API does not answer.
             Misconfigured: the password, the virtual host or the URL is wrong.
         """
         vhost = quote(self.vhost, safe="")
-        overview = await self._overview()
-        listed = BrokerState(
+        overview = await self._get_overview()
+        state = BrokerState(
             version=overview.version,
             queues={queue.name: queue for queue in await self.queues()},
-            exchanges={exchange.name: exchange for exchange in await self._all(ExchangeState, f"exchanges/{vhost}")},
-            bindings=await self._all(BindingState, f"bindings/{vhost}"),
-            policies=await self._all_or_none(PolicyState, f"policies/{vhost}"),
-            operator_policies=await self._all_or_none(PolicyState, f"operator-policies/{vhost}"),
-            feature_flags=await self._all_or_none(FeatureFlag, "feature-flags"),
+            exchanges={
+                exchange.name: exchange for exchange in await self._get_list(ExchangeState, f"exchanges/{vhost}")
+            },
+            bindings=await self._get_list(BindingState, f"bindings/{vhost}"),
+            policies=await self._get_list_if_permitted(PolicyState, f"policies/{vhost}"),
+            operator_policies=await self._get_list_if_permitted(PolicyState, f"operator-policies/{vhost}"),
+            feature_flags=await self._get_list_if_permitted(FeatureFlag, "feature-flags"),
             alarms=await self.alarms(),
             has_statistics=not overview.disable_stats,
             nodes=await self.nodes(),
             stopped_nodes=await self.list_stopped_nodes() or (),
         )
-        return with_computed_policies(listed)
+        return with_computed_policies(state)
 
     async def nodes(self) -> tuple[str, ...] | None:
         """Return the names of the cluster's nodes, also of those that are down. None if this user may not list them."""
-        nodes = await self._all_or_none(_Node, "nodes")
+        nodes = await self._get_list_if_permitted(_Node, "nodes")
         return None if nodes is None else tuple(node.name for node in nodes)
 
     async def list_stopped_nodes(self) -> tuple[str, ...] | None:
         """Return the names of the nodes that are down or unreachable. None if this user may not list the nodes."""
-        nodes = await self._all_or_none(_Node, "nodes")
+        nodes = await self._get_list_if_permitted(_Node, "nodes")
         return None if nodes is None else tuple(sorted(node.name for node in nodes if not node.running))
 
     async def version(self) -> Version:
         """Return the major and minor version of the broker."""
-        return (await self._overview()).version
+        return (await self._get_overview()).version
 
-    async def _overview(self) -> _Overview:
-        return _read(TypeAdapter(_Overview), await self.ask("GET", "overview"))
+    async def _get_overview(self) -> _Overview:
+        return _parse_response(TypeAdapter(_Overview), await self.ask("GET", "overview"))
 
     async def alarms(self) -> tuple[Alarm, ...] | None:
-        """Return the present memory and disk alarms of the whole cluster."""
+        """Return the current memory and disk alarms of the whole cluster."""
         try:
             answer = await self.ask("GET", "health/checks/alarms", also_ok=(503,))
         except MayNotLook:
             return None
-        return _read(TypeAdapter(_Alarms), answer).alarms
+        return _parse_response(TypeAdapter(_Alarms), answer).alarms
 
     async def put_policy(self, policy: Policy, version: Version) -> None:
         """Set a policy as planned for this version.
@@ -162,12 +162,12 @@ class Management:
         path = f"policies/{quote(self.vhost, safe='')}/{quote(policy.name, safe='')}"
         await self.ask("PUT", path, body=policy.body(version))
 
-    async def _all(self, kind: type[Kind], path: str) -> tuple[Kind, ...]:
-        return _read(TypeAdapter(tuple[kind, ...]), await self.ask("GET", path))  # type: ignore[valid-type]
+    async def _get_list(self, model: type[Kind], path: str) -> tuple[Kind, ...]:
+        return _parse_response(TypeAdapter(tuple[model, ...]), await self.ask("GET", path))  # type: ignore[valid-type]
 
-    async def _all_or_none(self, kind: type[Kind], path: str) -> tuple[Kind, ...] | None:
+    async def _get_list_if_permitted(self, model: type[Kind], path: str) -> tuple[Kind, ...] | None:
         try:
-            return await self._all(kind, path)
+            return await self._get_list(model, path)
         except MayNotLook:
             return None
 
@@ -192,32 +192,34 @@ class Management:
             Misconfigured: 400 or 404.
             BrokerAway: no answer, or any other status. After a 5xx the request is repeated first. All requests can be repeated.
         """
-        repeated = retrying(_ServerError, stop=stop_after_attempt(ATTEMPTS_MAX), first_seconds=FIRST_PAUSE_SECONDS)
-        answer: bytes = await repeated(self._ask_once, method, path, body, also_ok)
-        return answer
+        with_retries = retrying(_ServerError, stop=stop_after_attempt(ATTEMPTS_MAX), first_seconds=FIRST_PAUSE_SECONDS)
+        response: bytes = await with_retries(self._ask_once, method, path, body, also_ok)
+        return response
 
     async def _ask_once(
         self, method: str, path: str, body: Mapping[str, object] | None, also_ok: tuple[int, ...]
     ) -> bytes:
         try:
-            status, answer = await asyncio.to_thread(self._exchange, method, path, body)
+            status, response = await asyncio.to_thread(self._send_request, method, path, body)
         except ssl.SSLCertVerificationError as error:
             raise Misconfigured(
                 f"The management API shows a certificate that this machine does not trust: {why_untrusted(error)}. "
                 "SSL_CERT_FILE names an authority of your own."
             ) from error
         except (OSError, http.client.HTTPException) as error:
-            there = urlsplit(self.url).netloc.rpartition("@")[2]
-            raise BrokerAway(f"The management API does not answer at {there} ({type(error).__name__}).") from error
+            host_and_port = urlsplit(self.url).netloc.rpartition("@")[2]
+            raise BrokerAway(
+                f"The management API does not answer at {host_and_port} ({type(error).__name__})."
+            ) from error
         if status in also_ok or 200 <= status < 300:
-            return answer
-        raise _refusal(status, method, path, answer)
+            return response
+        raise _build_status_error(status, method, path, response)
 
-    def _exchange(self, method: str, path: str, body: Mapping[str, object] | None) -> tuple[int, bytes]:
+    def _send_request(self, method: str, path: str, body: Mapping[str, object] | None) -> tuple[int, bytes]:
         """Send one request and wait for the whole answer. Blocks the calling thread."""
-        to = urlsplit(self.url)
-        connection = _connection(to.scheme, to.hostname or "", to.port, self.timeout_seconds)
-        login = f"{unquote(to.username or 'guest')}:{unquote(to.password or 'guest')}"
+        url = urlsplit(self.url)
+        connection = _create_connection(url.scheme, url.hostname or "", url.port, self.timeout_seconds)
+        login = f"{unquote(url.username or 'guest')}:{unquote(url.password or 'guest')}"
         headers = {
             "Authorization": "Basic " + base64.b64encode(login.encode()).decode(),
             "Content-Type": "application/json",
@@ -225,7 +227,7 @@ class Management:
         with closing(connection):
             connection.request(
                 method,
-                f"{to.path.rstrip('/')}/api/{path}",
+                f"{url.path.rstrip('/')}/api/{path}",
                 json.dumps(body) if body is not None else None,
                 headers,
             )
@@ -233,7 +235,7 @@ class Management:
             return response.status, response.read(ANSWER_BYTES_MAX)
 
 
-def _connection(scheme: str, host: str, port: int | None, timeout_seconds: float) -> http.client.HTTPConnection:
+def _create_connection(scheme: str, host: str, port: int | None, timeout_seconds: float) -> http.client.HTTPConnection:
     match scheme:
         case "http":
             return http.client.HTTPConnection(host, port or 15672, timeout=timeout_seconds)
@@ -244,7 +246,7 @@ def _connection(scheme: str, host: str, port: int | None, timeout_seconds: float
             raise Misconfigured("PMP_MANAGEMENT_URL must begin with http:// or https://.")
 
 
-def _refusal(status: int, method: str, path: str, answer: bytes) -> Misconfigured | BrokerAway:
+def _build_status_error(status: int, method: str, path: str, response: bytes) -> Misconfigured | BrokerAway:
     """Return the error for an HTTP status. The path contains only names of the topology."""
     match status:
         case 401 | 403:
@@ -252,19 +254,19 @@ def _refusal(status: int, method: str, path: str, answer: bytes) -> Misconfigure
         case 404:
             return Misconfigured(f"The management API does not know {path}. Check the URL and the virtual host.")
         case 400:
-            return Misconfigured(f"RabbitMQ refuses {method} {path}: {_reason(answer)}")
+            return Misconfigured(f"RabbitMQ refuses {method} {path}: {_parse_reason(response)}")
         case _:
-            kind = _ServerError if status >= 500 else BrokerAway
-            return kind(f"The management API answered {status} to {method} {path}.")
+            error_type = _ServerError if status >= 500 else BrokerAway
+            return error_type(f"The management API answered {status} to {method} {path}.")
 
 
-class _Refused(State):
+class _ErrorResponse(State):
     reason: str = "no reason given"
 
 
-def _reason(answer: bytes) -> str:
+def _parse_reason(response: bytes) -> str:
     try:
-        return TypeAdapter(_Refused).validate_json(answer).reason.strip()
+        return TypeAdapter(_ErrorResponse).validate_json(response).reason.strip()
     except ValidationError:
         return "no reason given"
 
@@ -272,9 +274,10 @@ def _reason(answer: bytes) -> str:
 T = TypeVar("T")
 
 
-def _read(shape: TypeAdapter[T], answer: bytes) -> T:
+def _parse_response(adapter: TypeAdapter[T], response: bytes) -> T:
     try:
-        return shape.validate_json(answer)
+        return adapter.validate_json(response)
     except ValidationError as error:
-        fields = ", ".join(".".join(map(str, fault["loc"])) for fault in error.errors()[:3])
+        locations = [issue["loc"] for issue in error.errors()[:3]]
+        fields = ", ".join(".".join(map(str, location)) for location in locations)
         raise Misconfigured(f"The server at PMP_MANAGEMENT_URL does not answer like RabbitMQ: {fields}.") from None

@@ -14,16 +14,17 @@ from workers.broker.channel import PublishingChannel
 from workers.broker.topology import INBOUND
 
 _ANSWER_SECONDS: Final = 5.0
-"""A start waits for this, and a broker with an alarm does not answer publishers."""
+"""Startup waits for this check, and a broker with a resource alarm does not respond to publishers."""
 
 
 async def is_kind_refused(amqp_url: str, kind: str) -> bool:
-    """Return whether RabbitMQ says no. It checks the rights also in a transaction that is rolled back."""
+    """Return whether RabbitMQ denies this routing key. It checks permissions even in a transaction that is rolled back."""
     publishing = PublishingChannel(amqp_url, name="pmp rights", confirms=False)
     try:
         async with asyncio.timeout(_ANSWER_SECONDS):
             channel = await publishing.open()
-            transaction, exchange = channel.transaction(), await channel.get_exchange(INBOUND, ensure=False)
+            transaction = channel.transaction()
+            exchange = await channel.get_exchange(INBOUND, ensure=False)
             await transaction.select()
             await exchange.publish(aio_pika.Message(b""), kind, mandatory=False)
             await transaction.rollback()

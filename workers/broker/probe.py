@@ -1,10 +1,14 @@
-"""Check what only a connection shows: what exists, what the user may read, and whether a message arrives."""
+"""Probe the broker over AMQP for `pmp doctor`: what exists, what the user may read, and whether a test message (canary) arrives.
+
+The first argument of ``finding`` names a check in ``findings.toml``. The parameter ``seconds`` is the timeout of each request.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable
+from operator import methodcaller
 
 from aio_pika import DeliveryMode, Message
 from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractIncomingMessage
@@ -35,43 +39,43 @@ _CANARY_ERRORS: tuple[tuple[type[Exception], str], ...] = (
 
 async def find_missing(connection: AbstractConnection, plan: Plan, seconds: float) -> list[Finding]:
     """Return the planned exchanges and queues that do not exist."""
-    found = []
+    findings = []
     for exchange in plan.exchanges:
-        error = await _refusal(connection, seconds, lambda channel, name=exchange.name: channel.get_exchange(name))  # type: ignore[misc]
+        error = await _try_request(connection, seconds, methodcaller("get_exchange", exchange.name))
         if isinstance(error, ChannelNotFoundEntity):
-            found.append(missing_exchange(exchange.name))
+            findings.append(missing_exchange(exchange.name))
     for queue in plan.queues:
-        error = await _refusal(connection, seconds, lambda channel, name=queue.name: channel.get_queue(name))  # type: ignore[misc]
+        error = await _try_request(connection, seconds, methodcaller("get_queue", queue.name))
         if isinstance(error, ChannelNotFoundEntity):
-            found.append(finding("queue.missing", queue.name))
-    return found
+            findings.append(finding("queue.missing", queue.name))
+    return findings
 
 
 async def find_unreadable(connection: AbstractConnection, plan: Plan, seconds: float) -> list[Finding]:
     """Return the planned queues that this user may not read.
 
     The consumer has an impossible priority. RabbitMQ refuses that, but only after it has checked the permission. So no message is
-    delivered. Each question writes a line into the broker's log.
+    delivered. Each request writes a line into the broker's log.
     """
-    found = []
+    findings = []
     for queue in plan.queues:
 
         async def consume(channel: AbstractChannel, name: str = queue.name) -> None:
             await channel.set_qos(prefetch_count=1)
-            queue = await channel.get_queue(name, ensure=False)
-            await queue.consume(_ignore, arguments={"x-priority": "not a number"})
+            amqp_queue = await channel.get_queue(name, ensure=False)
+            await amqp_queue.consume(_ignore, arguments={"x-priority": "not a number"})
 
-        error = await _refusal(connection, seconds, consume)
+        error = await _try_request(connection, seconds, consume)
         if isinstance(error, ChannelAccessRefused):
-            found.append(finding("permission.read", queue.name, error=error))
-    return found
+            findings.append(finding("permission.read", queue.name, error=error))
+    return findings
 
 
-async def _refusal(connection: AbstractConnection, seconds: float, question: Question) -> ChannelClosed | None:
-    """Return how the broker refuses a question. Each question needs its own channel, because a refusal closes it."""
+async def _try_request(connection: AbstractConnection, seconds: float, request: Question) -> ChannelClosed | None:
+    """Return the broker's refusal of a request, or None. Each request needs its own channel, because a refusal closes it."""
     async with asyncio.timeout(seconds), connection.channel() as channel:
         try:
-            await question(channel)
+            await request(channel)
         except ChannelClosed as refusal:
             return refusal
     return None
@@ -87,9 +91,15 @@ async def send_canary(connection: AbstractConnection, exchange: str, size: int, 
         async with asyncio.timeout(seconds), connection.channel(on_return_raises=True) as channel:
             await _send_and_receive(channel, exchange, size)
     except (TimeoutError, DeliveryError, ChannelClosed) as error:
-        check = next((check for kind, check in _CANARY_ERRORS if isinstance(error, kind)), "canary.refused")
-        return finding(check, exchange, size=size, seconds=seconds, error=error)
+        return finding(_classify_canary_error(error), exchange, size=size, seconds=seconds, error=error)
     return finding("canary", exchange, size=size)
+
+
+def _classify_canary_error(error: Exception) -> str:
+    for error_type, check in _CANARY_ERRORS:
+        if isinstance(error, error_type):
+            return check
+    return "canary.refused"
 
 
 async def _send_and_receive(channel: AbstractChannel, exchange: str, size: int) -> None:

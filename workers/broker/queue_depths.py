@@ -38,35 +38,40 @@ async def depths(amqp_url: str, management: Management | None) -> tuple[Depth, .
         Misconfigured: a URL, password or virtual host is wrong.
     """
     names = [queue.name for queue in plan().queues]
-    found = await _by_amqp(amqp_url, names)
+    counts = await _count_over_amqp(amqp_url, names)
     if management is not None:
-        found = await _with_management(management, found)
-    return tuple(sorted(found, key=lambda depth: (-(depth.depth or 0), depth.name)))
+        counts = await _with_management(management, counts)
+    return tuple(sorted(counts, key=lambda depth: (-(depth.depth or 0), depth.name)))
 
 
-async def _with_management(management: Management, found: list[Depth]) -> list[Depth]:
+async def _with_management(management: Management, amqp_counts: list[Depth]) -> list[Depth]:
+    """Add the management API's counts, for the queues that have statistics."""
     queues = {queue.name: queue for queue in await management.queues() if queue.is_counted}
-    return [
-        replace(depth, depth=max(queue.messages, depth.depth or 0), hidden=queue.hidden)
-        if (queue := queues.get(depth.name))
-        else depth
-        for depth in found
-    ]
+    counts = []
+    for count in amqp_counts:
+        queue = queues.get(count.name)
+        if queue is None:
+            counts.append(count)
+        else:
+            counts.append(replace(count, depth=max(queue.messages, count.depth or 0), hidden=queue.hidden))
+    return counts
 
 
-async def _by_amqp(url: str, names: list[str]) -> list[Depth]:
-    found = []
+async def _count_over_amqp(url: str, names: list[str]) -> list[Depth]:
+    counts = []
     try:
         async with connected(url, 10.0) as connection:
-            for name in names:  # the broker closes the channel if a queue does not exist
+            for (
+                name
+            ) in names:  # Each queue needs a new channel, because the broker closes it if the queue does not exist.
                 channel = await connection.channel()
                 try:
                     declared = (await channel.declare_queue(name, passive=True)).declaration_result
-                    found.append(Depth(name, declared.message_count, declared.consumer_count))
+                    counts.append(Depth(name, declared.message_count, declared.consumer_count))
                 except ChannelNotFoundEntity:
-                    found.append(Depth(name, None, None))
+                    counts.append(Depth(name, None, None))
                 else:
                     await channel.close()
     except (AMQPError, TimeoutError) as error:
         raise BrokerAway(f"The connection to RabbitMQ was lost: {type(error).__name__}.") from error
-    return found
+    return counts

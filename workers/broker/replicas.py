@@ -11,30 +11,30 @@ from workers.infrastructure.service_loop import Failures
 
 
 async def check_nodes(management: Management, failures: Failures) -> int:
-    """Report the nodes that are down. Return 0, because there is never more to do."""
+    """Report the nodes that are down. Return 0, so that the service loop sleeps."""
     try:
         stopped_nodes = await management.list_stopped_nodes()
     except PmpError:  # Nothing is known, so an alert neither begins nor ends.
         return 0
-    fault = None
+    failure = None
     if stopped_nodes:
         subject = "A RabbitMQ node is" if len(stopped_nodes) == 1 else "RabbitMQ nodes are"
-        fault = f"{subject} down or unreachable: {', '.join(stopped_nodes)}"
-    await failures.report(AlertKey("broker_node_down", machine=failures.machine).text, fault)
+        failure = f"{subject} down or unreachable: {', '.join(stopped_nodes)}"
+    await failures.report(AlertKey("broker_node_down", machine=failures.machine).text, failure)
     return 0
 
 
 async def check_replicas(management: Management, failures: Failures) -> int:
     """Report missing replicas. Nodes that join a cluster get none by themselves.
 
-    Return 0, because there is never more to do.
+    Return 0, so that the service loop sleeps.
     """
     try:
         nodes = await management.nodes() or ()
         queues = {queue.name: queue for queue in await management.queues()} if len(nodes) > 1 else {}
-    except PmpError:  # nothing is known, so an alert neither begins nor ends
+    except PmpError:  # Nothing is known, so an alert neither begins nor ends.
         return 0
-    names = ", ".join(found.subject for found in missing_replicas(plan(), queues, nodes))
-    fault = f"Too few replicas for a cluster of {len(nodes)} nodes: {names}" if names else None
-    await failures.report(AlertKey("replicas_missing", machine=failures.machine).text, fault)
+    names = ", ".join(finding.subject for finding in missing_replicas(plan(), queues, nodes))
+    failure = f"Too few replicas for a cluster of {len(nodes)} nodes: {names}" if names else None
+    await failures.report(AlertKey("replicas_missing", machine=failures.machine).text, failure)
     return 0

@@ -1,4 +1,8 @@
-"""The state of a broker at one moment, read from the management API."""
+"""A snapshot of a broker's state, as the management API reports it.
+
+RabbitMQ applies at most one *policy* and one *operator policy* to a queue: of each type, the matching one with the highest
+priority. A queue's *statistics* (its message counts and its effective policy) lag by up to five seconds, and can be turned off.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +16,13 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_valida
 from workers.broker.topology import Binding, Plan, Version
 
 
-def _table(value: object) -> object:
+def _normalize_empty_table(value: object) -> object:
     """Return an empty table where RabbitMQ writes ``[]`` or ``""`` for it."""
     return value or {}
 
 
 Scalar = str | int | bool | float | None | list[object] | dict[str, object]
-Table = Annotated[Mapping[str, Scalar], BeforeValidator(_table)]
+Table = Annotated[Mapping[str, Scalar], BeforeValidator(_normalize_empty_table)]
 
 COUNTS = frozenset({"messages", "messages_ready", "messages_unacknowledged"})
 _ARGUMENT_WINS = frozenset({"dead-letter-exchange", "dead-letter-routing-key", "dead-letter-strategy"})
@@ -55,17 +59,17 @@ class QueueState(State):
 
     @model_validator(mode="before")
     @classmethod
-    def _null_is_missing(cls, given: object) -> object:
-        return {key: value for key, value in given.items() if value is not None} if isinstance(given, dict) else given
+    def _null_is_missing(cls, data: object) -> object:
+        return {key: value for key, value in data.items() if value is not None} if isinstance(data, dict) else data
 
     @property
     def is_counted(self) -> bool:
-        """Tell whether RabbitMQ gave the counts."""
+        """Return whether RabbitMQ gave the counts."""
         return self.model_fields_set >= COUNTS
 
     @property
     def is_policy_known(self) -> bool:
-        """Tell whether ``applied`` knows the policies."""
+        """Return whether ``applied`` knows the policies."""
         return "effective_policy_definition" in self.model_fields_set
 
     @property
@@ -75,10 +79,11 @@ class QueueState(State):
 
     def applied(self, key: str) -> Scalar:
         """Return the value that RabbitMQ applies, from the queue's arguments and its policies."""
-        argument, policy = self.arguments.get(f"x-{key}"), self.effective_policy_definition.get(key)
-        if argument is None or policy is None:
-            return policy if argument is None else argument
-        if key in _ARGUMENT_WINS:
+        argument = self.arguments.get(f"x-{key}")
+        policy = self.effective_policy_definition.get(key)
+        if argument is None:
+            return policy
+        if policy is None or key in _ARGUMENT_WINS:
             return argument
         if isinstance(argument, int) and isinstance(policy, int):
             return min(argument, policy)
@@ -116,7 +121,7 @@ class PolicyState(State):
     definition: Table = Field(default_factory=dict)
 
     def fits(self, name: str, applies_to: Literal["queues", "exchanges"]) -> bool:
-        """Tell whether the policy fits a queue or exchange. A pattern that Python cannot read counts as fitting."""
+        """Return whether the policy fits a queue or exchange. A pattern that Python cannot read counts as fitting."""
         try:
             return self.applies_to in _POLICY_KINDS[applies_to] and re.search(self.pattern, name) is not None
         except re.error:
@@ -158,75 +163,96 @@ class BrokerState:
     def queue_bindings(self) -> frozenset[Binding]:
         """The bindings that lead to queues."""
         return frozenset(
-            Binding(one.source, one.destination, one.routing_key)
-            for one in self.bindings
-            if one.destination_type == "queue"
+            Binding(binding.source, binding.destination, binding.routing_key)
+            for binding in self.bindings
+            if binding.destination_type == "queue"
         )
 
 
 def with_computed_policies(broker: BrokerState) -> BrokerState:
-    """Return the state in which each queue without statistics has what the lists of policies say about it."""
+    """Return a copy in which the effective policy of each queue without statistics is computed from the lists of policies."""
     if broker.policies is None:
         return broker
     queues = {
-        name: queue if queue.is_policy_known else _computed(queue, broker.policies, broker.operator_policies or ())
+        name: queue
+        if queue.is_policy_known
+        else _apply_policies(queue, broker.policies, broker.operator_policies or ())
         for name, queue in broker.queues.items()
     }
     return replace(broker, queues=queues)
 
 
-def _computed(queue: QueueState, policies: Sequence[PolicyState], operators: Sequence[PolicyState]) -> QueueState:
+def _apply_policies(
+    queue: QueueState, policies: Sequence[PolicyState], operator_policies: Sequence[PolicyState]
+) -> QueueState:
     """Apply one policy and one operator policy. Of two numbers the smaller one applies. Otherwise the operator's wins."""
-    policy = _chosen(queue.name, queue.policy, policies)
-    operator = _chosen(queue.name, queue.operator_policy, operators)
+    policy = _choose_policy(queue.name, queue.policy, policies)
+    operator_policy = _choose_policy(queue.name, queue.operator_policy, operator_policies)
     definition = dict(policy.definition) if policy else {}
-    for key, value in operator.definition.items() if operator else ():
-        own = definition.get(key)
-        definition[key] = min(own, value) if isinstance(own, int) and isinstance(value, int) else value
+    overrides = operator_policy.definition if operator_policy else {}
+    for key, operator_value in overrides.items():
+        policy_value = definition.get(key)
+        if isinstance(policy_value, int) and isinstance(operator_value, int):
+            definition[key] = min(policy_value, operator_value)
+        else:
+            definition[key] = operator_value
     return queue.model_copy(
         update={
             "policy": policy.name if policy else None,
-            "operator_policy": operator.name if operator else None,
+            "operator_policy": operator_policy.name if operator_policy else None,
             "effective_policy_definition": definition,
         }
     )
 
 
-def _chosen(queue: str, named: str | None, policies: Sequence[PolicyState]) -> PolicyState | None:
-    """Return the policy that RabbitMQ names for the queue. Some versions name none."""
-    return next(iter([one for one in policies if one.name == named] or _highest(queue, policies)), None)
+def _choose_policy(queue: str, reported_name: str | None, policies: Sequence[PolicyState]) -> PolicyState | None:
+    """Return the policy that RabbitMQ reports for the queue. Some versions report none, and then the priority decides."""
+    for policy in policies:
+        if policy.name == reported_name:
+            return policy
+    candidates = _find_highest_priority(queue, policies)
+    return candidates[0] if candidates else None
 
 
 def is_current(plan: Plan, broker: BrokerState) -> bool:
-    """Tell whether the planned queues show their present policies, and no dead letter is on its way.
+    """Return whether the planned queues show their present policies, and no dead letter is on its way.
 
     RabbitMQ lists policies at once. The queues show them, and their counts, up to five seconds later.
     """
-    queues = [state for queue in plan.queues if (state := broker.queues.get(queue.name))]
+    queues = [broker.queues[queue.name] for queue in plan.queues if queue.name in broker.queues]
     return all(queue.hidden == 0 and _shows_its_policies(queue, broker) for queue in queues)
 
 
 def _shows_its_policies(queue: QueueState, broker: BrokerState) -> bool:
+    """Return whether the queue's statistics have caught up with the lists of policies."""
     if not broker.has_statistics:
-        return True  # nothing lags
+        return True  # Without statistics, nothing lags.
     if broker.policies is None or broker.operator_policies is None:
         return bool(queue.policy) and queue.is_policy_known
-    operators, policies = _highest(queue.name, broker.operator_policies), _highest(queue.name, broker.policies)
-    if (queue.operator_policy or "") not in ({policy.name for policy in operators} or {""}):
+    operator_policies = _find_highest_priority(queue.name, broker.operator_policies)
+    if not _is_expected(queue.operator_policy, operator_policies):
         return False
-    changed = {key for policy in operators for key in policy.definition}
-
-    def others(definition: Mapping[str, Scalar]) -> Mapping[str, Scalar]:
-        return {key: value for key, value in definition.items() if key not in changed}
-
+    policies = _find_highest_priority(queue.name, broker.policies)
     if not policies:
         return not queue.policy
-    applied = others(queue.effective_policy_definition)
-    return any(policy.name == queue.policy and others(policy.definition) == applied for policy in policies)
+    overridden_keys = {key for policy in operator_policies for key in policy.definition}
+
+    def without_overrides(definition: Mapping[str, Scalar]) -> Mapping[str, Scalar]:
+        return {key: value for key, value in definition.items() if key not in overridden_keys}
+
+    effective = without_overrides(queue.effective_policy_definition)
+    return any(policy.name == queue.policy and without_overrides(policy.definition) == effective for policy in policies)
 
 
-def _highest(name: str, policies: Sequence[PolicyState]) -> list[PolicyState]:
+def _is_expected(reported_name: str | None, candidates: Sequence[PolicyState]) -> bool:
+    """Return whether a queue reports one of the candidates as its policy, or no policy if there are no candidates."""
+    if not candidates:
+        return not reported_name
+    return any(policy.name == reported_name for policy in candidates)
+
+
+def _find_highest_priority(name: str, policies: Sequence[PolicyState]) -> list[PolicyState]:
     """Return the fitting policy of the highest priority, or several of the same priority."""
-    fitting = [policy for policy in policies if policy.fits(name, "queues")]
-    highest = max((policy.priority for policy in fitting), default=0)
-    return [policy for policy in fitting if policy.priority == highest]
+    matching = [policy for policy in policies if policy.fits(name, "queues")]
+    highest = max((policy.priority for policy in matching), default=0)
+    return [policy for policy in matching if policy.priority == highest]

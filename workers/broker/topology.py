@@ -7,7 +7,9 @@
     pmp.events (topic)  ──▶ queues of receivers
 
 Every queue is a quorum queue. The type is its only argument, because nobody can change an argument later. A policy can change at
-any time. Every queue has its own complete policy, because RabbitMQ applies only the fitting policy with the highest priority.
+any time. Every queue has its own complete policy, because RabbitMQ applies only the matching policy with the highest priority.
+
+A message's *kind* is its type and its routing key, such as ``ticket.opened``. Its *family* is the first word, ``ticket``.
 """
 
 from __future__ import annotations
@@ -28,10 +30,14 @@ Version = tuple[int, int]
 OLDEST: Version = (3, 10)
 """The first version that never loses dead letters."""
 
-INBOUND, EVENTS, UNROUTED, DEAD = "pmp.inbound", "pmp.events", "pmp.unrouted", "pmp.dead"
+INBOUND = "pmp.inbound"
+EVENTS = "pmp.events"
+UNROUTED = "pmp.unrouted"
+DEAD = "pmp.dead"
 JOURNAL = "pmp.journal"
 """A stream with the messages of the last days, for `pmp recover`. A site may have it or not, so it is not in the plan."""
-FILES, LOGINS = "pmp.files", "pmp.logins"
+FILES = "pmp.files"
+LOGINS = "pmp.logins"
 
 APART: Mapping[str, tuple[str, ...]] = MappingProxyType(
     {
@@ -43,7 +49,7 @@ APART: Mapping[str, tuple[str, ...]] = MappingProxyType(
 must not wait behind them."""
 
 DELIVERY_LIMIT = 10
-"""So many deliveries may end in a crash. Then RabbitMQ moves the message to pmp.dead. Normal retries do not count here."""
+"""This many deliveries may end in a crash. Then RabbitMQ moves the message to pmp.dead. Normal retries do not count here."""
 
 DELIVERY_LIMIT_TERMINAL = 1_000_000
 """Very high, because nothing catches what leaves pmp.dead. RabbitMQ 4 would delete a message after 20 deliveries. RabbitMQ 3.10
@@ -152,44 +158,42 @@ class Plan:
 
     def policy_for(self, name: str, applies_to: Literal["queues", "exchanges"]) -> Policy | None:
         """Return the policy of a queue or exchange, or None."""
-        return next((p for p in self.policies if p.name == name and p.applies_to == applies_to), None)
+        return next(
+            (policy for policy in self.policies if policy.name == name and policy.applies_to == applies_to), None
+        )
 
 
 def journal_bindings(plan: Plan) -> tuple[Binding, ...]:
     """Return the bindings of the journal: the keys of all queues. With ``#``, unknown kinds would not reach pmp.unrouted."""
-    return tuple(replace(one, queue=JOURNAL) for one in plan.bindings if one.exchange == INBOUND)
+    return tuple(replace(binding, queue=JOURNAL) for binding in plan.bindings if binding.exchange == INBOUND)
 
 
 def plan(families: Sequence[str] = ()) -> Plan:
-    """Return the topology for some families. Each family gets its queue, bindings and policy.
+    """Return the topology for some families, or for all if none are given. Each family gets its queues, bindings and policies."""
+    keys_by_queue: dict[str, tuple[str, ...]] = {}
+    for family in families or all_families():
+        keys_by_queue.update(queues_of(family))
 
-    Args:
-        families: the first words of their kinds. If empty, all families.
-    """
-    routes = {queue: keys for family in families or all_families() for queue, keys in queues_of(family).items()}
-    terminal = tuple(Queue(name, terminal=True, bytes_max=TERMINAL_BYTES_MAX) for name in (DEAD, UNROUTED))
-    working = tuple(Queue(name, bytes_max=FILES_BYTES_MAX if name == FILES else QUEUE_BYTES_MAX) for name in routes)
-    queues = terminal + working
-    return Plan(
-        exchanges=(
-            Exchange(DEAD, "fanout"),
-            Exchange(UNROUTED, "fanout"),
-            Exchange(EVENTS, "topic"),
-            Exchange(INBOUND, "topic"),
-        ),
-        queues=queues,
-        bindings=(
-            *(Binding(queue.name, queue.name, "") for queue in terminal),
-            *(Binding(INBOUND, queue, key) for queue, keys in routes.items() for key in keys),
-        ),
-        policies=(
-            Policy(INBOUND, "exchanges", PRIORITY_FIRST, (Setting("alternate-exchange", UNROUTED),)),
-            *(
-                Policy(queue.name, "queues", PRIORITY_FIRST + place, _settings(queue))
-                for place, queue in enumerate(queues, start=1)
-            ),
-        ),
+    queues = []
+    bindings = []
+    for name in (DEAD, UNROUTED):  # Each is a fanout exchange and a queue of the same name.
+        queues.append(Queue(name, terminal=True, bytes_max=TERMINAL_BYTES_MAX))
+        bindings.append(Binding(exchange=name, queue=name, routing_key=""))
+    for name, routing_keys in keys_by_queue.items():
+        queues.append(Queue(name, bytes_max=FILES_BYTES_MAX if name == FILES else QUEUE_BYTES_MAX))
+        bindings += [Binding(INBOUND, name, routing_key) for routing_key in routing_keys]
+
+    policies = [Policy(INBOUND, "exchanges", PRIORITY_FIRST, (Setting("alternate-exchange", UNROUTED),))]
+    for priority, queue in enumerate(queues, start=PRIORITY_FIRST + 1):
+        policies.append(Policy(queue.name, "queues", priority, _build_queue_settings(queue)))
+
+    exchanges = (
+        Exchange(DEAD, "fanout"),
+        Exchange(UNROUTED, "fanout"),
+        Exchange(EVENTS, "topic"),
+        Exchange(INBOUND, "topic"),
     )
+    return Plan(exchanges, tuple(queues), tuple(bindings), tuple(policies))
 
 
 def queues_of(family: str) -> Mapping[str, tuple[str, ...]]:
@@ -197,24 +201,28 @@ def queues_of(family: str) -> Mapping[str, tuple[str, ...]]:
 
     If some kinds have their own queue, the family's queue names each other kind. ``family.#`` would deliver some twice.
     """
-    mine = [kind for kind, model in kinds().items() if model.family == family]
-    apart = {queue: keys for queue, keys in APART.items() if set(keys) <= set(mine)}
-    others = tuple(kind for kind in mine if not any(kind in keys for keys in apart.values()))
-    return {f"pmp.{family}": others if apart else (f"{family}.#",)} | apart
+    family_kinds = [kind for kind, model in kinds().items() if model.family == family]
+    dedicated_queues = {queue: keys for queue, keys in APART.items() if set(keys) <= set(family_kinds)}
+    if not dedicated_queues:
+        return {f"pmp.{family}": (f"{family}.#",)}
+    dedicated_kinds = {kind for keys in dedicated_queues.values() for kind in keys}
+    remaining_kinds = tuple(kind for kind in family_kinds if kind not in dedicated_kinds)
+    return {f"pmp.{family}": remaining_kinds} | dedicated_queues
 
 
 def queue_for(routing_key: str) -> str:
     """Return the queue that gets a message with this routing key."""
-    routes = _routes()
-    return routes.get(routing_key) or routes.get(f"{routing_key.partition('.')[0]}.#", UNROUTED)
+    routes = _map_keys_to_queues()
+    family, _, _ = routing_key.partition(".")
+    return routes.get(routing_key) or routes.get(f"{family}.#", UNROUTED)
 
 
 @cache
-def _routes() -> Mapping[str, str]:
+def _map_keys_to_queues() -> Mapping[str, str]:
     return {binding.routing_key: binding.queue for binding in plan().bindings if binding.exchange == INBOUND}
 
 
-def _settings(queue: Queue) -> tuple[Setting, ...]:
+def _build_queue_settings(queue: Queue) -> tuple[Setting, ...]:
     """Return the keys of a policy. Dead letters are safe only with exchange, strategy and overflow together."""
     bounds = (
         Setting("overflow", "reject-publish"),

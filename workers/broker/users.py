@@ -11,31 +11,37 @@ from workers.broker.management import Management
 
 async def has_user(management: Management, name: str) -> bool:
     """Return whether RabbitMQ has this user."""
-    return b'"tags"' in await management.ask("GET", _path(name), also_ok=(404,))
+    response = await management.ask("GET", _build_user_path(name), also_ok=(404,))
+    return b'"tags"' in response  # A user has this field, and an error response does not.
 
 
 async def put_user(management: Management, name: str, password: str) -> None:
     """Create a user without tags, or set its password."""
-    await management.ask("PUT", _path(name), body={"password": password, "tags": ""})
+    await management.ask("PUT", _build_user_path(name), body={"password": password, "tags": ""})
 
 
 async def delete_user(management: Management, name: str) -> None:
     """Delete a user if it exists. RabbitMQ closes its connections."""
-    await management.ask("DELETE", _path(name), also_ok=(404,))
+    await management.ask("DELETE", _build_user_path(name), also_ok=(404,))
 
 
 async def permit(management: Management, name: str, kinds: Iterable[str], *, others: Iterable[str] = ()) -> None:
-    """Let a user publish these kinds and use queues of its own, but none of the ``others`` whose names begin like its own."""
-    kinds_of: dict[str, Iterable[str]] = {name: kinds}
-    kinds_of |= {other: () for other in others if other != name}
-    definitions = permissions_of(kinds_of, vhost=management.vhost)
+    """Let a user publish these kinds of message and use its own queues.
+
+    A user owns the queues whose names begin with its name. ``others`` lists the other users, so that ``portal`` does not get
+    the queues of ``portal.east``.
+    """
+    kinds_by_user: dict[str, Iterable[str]] = {name: kinds}
+    kinds_by_user |= {other: () for other in others if other != name}
+    definitions = permissions_of(kinds_by_user, vhost=management.vhost)
     for table in ("topic_permissions", "permissions"):  # In this order, the user can never publish every kind.
         entries = definitions[table]
         assert isinstance(entries, list)
-        assert isinstance(entries[0], dict)
+        own_entry = entries[0]
+        assert isinstance(own_entry, dict)
         path = f"{table.replace('_', '-')}/{quote(management.vhost, safe='')}/{quote(name, safe='')}"
-        await management.ask("PUT", path, body=entries[0])
+        await management.ask("PUT", path, body=own_entry)
 
 
-def _path(name: str) -> str:
+def _build_user_path(name: str) -> str:
     return f"users/{quote(name, safe='')}"

@@ -1,6 +1,7 @@
-"""Tell the relays of other processes that the outbox has new work, so that nobody waits for their poll.
+"""Wake the relays in other processes when the outbox table has new work, so that nobody waits for their next poll.
 
-A call carries nothing and may be lost. The outbox alone says what is sent, and the poll finds it within a second.
+A *relay* sends the emails, events and replies in the outbox. A wake-up signal carries no data and may be lost. The outbox alone
+decides what is sent, and the relays poll it every second.
 """
 
 from __future__ import annotations
@@ -17,35 +18,45 @@ from workers.broker.channel import PublishingChannel
 from workers.broker.connection import as_broker_away
 
 _EXCHANGE = "amq.direct"  # Every virtual host has it, and no publisher's permissions reach it.
-_KEY = "pmp.wake"
-_BETWEEN_CALLS_SECONDS = 0.02  # Nobody feels this, and a stream of messages does not pay for a call with each.
-_PUBLISH_SECONDS, _RETRY_SECONDS = 5.0, 1.0
+_ROUTING_KEY = "pmp.wake"
+_SIGNAL_INTERVAL_SECONDS = 0.02  # Nobody notices this delay, and it spares a stream of messages one signal each.
+_PUBLISH_SECONDS = 5.0
+_RETRY_SECONDS = 1.0
 
 
 async def call_relays(amqp_url: str, has_new_work: asyncio.Event) -> None:
-    """Call whenever the event is set, until cancelled. Commits that closely follow a call share the next one."""
-    line = PublishingChannel(amqp_url, name="pmp wakes relays", confirms=False)
+    """Publish a signal whenever the event is set, until canceled. Commits that closely follow a signal share the next one."""
+    publishing = PublishingChannel(amqp_url, name="pmp wakes relays", confirms=False)
     try:
         while await has_new_work.wait():
             has_new_work.clear()
             try:
-                channel = await (await line.open()).get_underlay_channel()
+                channel = await publishing.open()
+                raw_channel = await channel.get_underlay_channel()
                 with as_broker_away():
-                    await channel.basic_publish(b"", exchange=_EXCHANGE, routing_key=_KEY, timeout=_PUBLISH_SECONDS)
-                await asyncio.sleep(_BETWEEN_CALLS_SECONDS)
-            except (BrokerAway, Misconfigured, AMQPError, OSError, RuntimeError):  # the relays report an outage
-                await line.close()
+                    await raw_channel.basic_publish(
+                        b"", exchange=_EXCHANGE, routing_key=_ROUTING_KEY, timeout=_PUBLISH_SECONDS
+                    )
+                await asyncio.sleep(_SIGNAL_INTERVAL_SECONDS)
+            except (
+                BrokerAway,
+                Misconfigured,
+                AMQPError,
+                OSError,
+                RuntimeError,
+            ):  # The relays report an outage themselves.
+                await publishing.close()
                 await asyncio.sleep(_RETRY_SECONDS)
     finally:
-        await line.close()
+        await publishing.close()
 
 
 class WakeListener:
-    """Hears the calls in a queue that ends with its connection."""
+    """Receives the signals through an exclusive queue, which is deleted with its connection."""
 
     def __init__(self, amqp_url: str, wake: Callable[[], None]) -> None:
         self._wake = wake
-        self._line = PublishingChannel(amqp_url, name="pmp relay is woken", confirms=False, prepare=self._subscribe)
+        self._channel = PublishingChannel(amqp_url, name="pmp relay is woken", confirms=False, prepare=self._subscribe)
 
     async def run_once(self) -> int:
         """Listen again if the connection was lost. Return 0, so that the service loop rests.
@@ -54,7 +65,7 @@ class WakeListener:
             BrokerAway: RabbitMQ does not answer, or refuses the queue.
         """
         with suppress(Misconfigured):  # the login worked before, so the broker may be restarting
-            await self._line.open()
+            await self._channel.open()
         return 0
 
     async def _subscribe(self, channel: AbstractChannel) -> None:
@@ -62,10 +73,10 @@ class WakeListener:
             self._wake()
 
         queue = await channel.declare_queue(exclusive=True, arguments={"x-max-length": 1})
-        await queue.bind(_EXCHANGE, _KEY)
+        await queue.bind(_EXCHANGE, _ROUTING_KEY)
         await queue.consume(woken, no_ack=True)
-        self._wake()  # for the calls that nobody heard
+        self._wake()  # Signals may have been missed while there was no queue.
 
     async def close(self) -> None:
         """Close the connection."""
-        await self._line.close()
+        await self._channel.close()
