@@ -1,4 +1,4 @@
-"""The context of a handler or a sweep: the open transaction, the time, the settings, and the outgoing messages."""
+"""The context of a handler or a sweep (a scheduled job): the transaction, the time, the settings and outgoing messages."""
 
 from __future__ import annotations
 
@@ -27,32 +27,35 @@ P = TypeVar("P", default=None)
 
 @dataclass(frozen=True, slots=True)
 class Programme:
-    """The settings of a programme that handlers and sweeps need."""
+    """The settings of the state's prescription monitoring program that handlers and sweeps need."""
 
     policy: Policy
+    """The program's deadlines, thresholds and time zone."""
     vault: Vault
+    """The private keys that decrypt secrets in messages."""
     administrators: tuple[str, ...]
+    """The administrators' email addresses."""
     submitters: Mapping[str, str] = field(default_factory=dict)
-    """The address of each broker user that sends files (rule 47)."""
+    """The email address of each broker user that sends files (rule 47)."""
     roles: Roles = field(default_factory=standard_roles)
     publishers: Publishers = field(default_factory=lambda: Publishers({}))
     """Which broker user may send what (rule 61)."""
     audit_keys: Keys = field(default_factory=Keys)
     """The keys that protect the audit trail (rule 60)."""
     report_keys: Mapping[str, bytes] = field(default_factory=dict, repr=False)
-    """The keys by which answers are stored, the one in use first (rule 112)."""
+    """The keys that encrypt stored patient reports, with the current one first (rule 112)."""
     on_call: tuple[str, ...] = ()
-    """The people who get e-mails about critical tickets at any hour (rule 74). If empty, the administrators do."""
+    """The people who get emails about critical tickets at any hour (rule 74). If empty, the administrators do."""
 
     @property
     def critical_ticket_recipients(self) -> tuple[str, ...]:
-        """Return the people who get e-mails about critical tickets."""
+        """Return the people who get emails about critical tickets."""
         return self.on_call or self.administrators
 
     operators_on_call: tuple[str, ...] = ()
-    """Who gets an e-mail when the system itself needs a person at once."""
+    """Who gets an email about an urgent operator alert."""
     programme_manager: str | None = None
-    """The person who authorises an Admin (rule 10). If None, the administrators do."""
+    """The person who authorizes an Admin (rule 10). If None, the administrators do."""
     contact: str = "the program"
     """The name and phone number that pharmacies can call."""
     support_staff: tuple[str, ...] = ()
@@ -63,33 +66,33 @@ class Programme:
 
 @dataclass(slots=True, kw_only=True)
 class Context:
-    """The values that handlers and sweeps share. ``seq`` is the number of the message in the inbox. A sweep has none."""
+    """The values that handlers and sweeps share. ``seq`` is the message's sequence number in the inbox. A sweep has none."""
 
     tx: Transaction
     programme: Programme
     now: datetime
     seq: int | None = None
     outgoing: list[OutgoingMessage] = field(default_factory=list)
-    """E-mails and events. They are stored in the same transaction, and sent after the commit."""
+    """Emails and events. They are stored in the same transaction, and sent after the commit."""
 
     @property
     def policy(self) -> Policy:
-        """Return the programme's numbers."""
+        """Return the program's deadlines, thresholds and time zone."""
         return self.programme.policy
 
     @property
     def today(self) -> date:
-        """Return the calendar day in the programme's time zone."""
+        """Return the calendar day in the program's time zone."""
         return self.policy.local_date(self.now)
 
     @property
     def reminders_due_at(self) -> datetime:
-        """Return when this day's reminders are sent. A person who gets several gets one e-mail that lists them."""
+        """Return when this day's reminders are sent. A person who gets several gets one email that lists them."""
         return datetime.combine(self.today, time(6, 30), tzinfo=self.policy.zone)
 
     @property
     def occasion(self) -> str:
-        """Return the default occasion of an e-mail: the number of the message, or the day of the sweep."""
+        """Return the default deduplication key of an email: the message's sequence number, or the date of the sweep."""
         return self.today.isoformat() if self.seq is None else str(self.seq)
 
     def notify(
@@ -102,15 +105,16 @@ class Context:
         is_per_address: bool = True,
         due_at: datetime | None = None,
     ) -> None:
-        """Send an e-mail after the commit, once for each notice, occasion and recipient.
+        """Send an email after the commit, at most once for each combination of template, deduplication key and recipient.
 
         Args:
-            notice: the name of its template.
-            recipient: an e-mail address.
-            facts: the values that the template shows.
-            occasion: what makes the e-mail unique, such as a ticket number. By default this message, or this day's sweep.
-            is_per_address: if false, put the account id into ``occasion``. A new address then gets no second copy.
-            due_at: when it is sent. Notices that are due together may become one e-mail (``listed_in`` in notice.toml).
+            notice: the name of the template.
+            recipient: an email address.
+            facts: the template's variables.
+            occasion: the deduplication key, such as a ticket number. The default identifies this message, or this day's sweep.
+            is_per_address: whether the address is part of the key. If false, put the account id into ``occasion``, so that a
+                changed address gets no second copy.
+            due_at: when to send it. Emails that are due together may be combined (``listed_in`` in notice.toml).
         """
         key = f"{notice}:{occasion or self.occasion}"
         if is_per_address:
@@ -118,7 +122,7 @@ class Context:
         self.outgoing.append(OutgoingMessage("mail", notice, recipient, facts, key=key, seq=self.seq, due_at=due_at))
 
     def publish(self, event: str, facts: Mapping[str, JsonValue]) -> None:
-        """Send an event after the commit."""
+        """Publish an event after the commit, with ``facts`` as its payload. The event's name is also its routing key."""
         self.outgoing.append(OutgoingMessage("event", event, event, facts, seq=self.seq))
 
 
@@ -153,4 +157,4 @@ class PrepareContext:
     snapshot: Any
     """The result of the handler's ``read_first`` function."""
     is_from_before_upgrade: bool = False
-    """Whether an earlier release received the message. Its secrets may have the old sealing."""
+    """Whether an earlier release received the message. Its secrets may be encrypted in the old format."""

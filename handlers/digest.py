@@ -1,6 +1,7 @@
-"""The sections of the administrators' daily e-mail. Each feature has its own in ``digest.py``.
+"""Define the sections of the digest, the administrators' daily email. Each feature has its own sections in its ``digest.py``.
 
-The sweep that sends the e-mail is in ``handlers/operations/sweeps.py``.
+The portal's task list (the list named ``today``) shows the same sections live. A *follow-up* is a task that is done outside the
+system, such as a phone call, so an administrator marks it as done. ``handlers/operations/sweeps.py`` sends the email.
 """
 
 from __future__ import annotations
@@ -18,29 +19,32 @@ from messages.earlier_digest import fields_of_row
 from store.operations import digest_sections, follow_ups
 
 ROWS_MAX = 50
-"""The number of rows of a section that the e-mail shows. It only counts the others."""
+"""The number of rows of a section that the email shows. It only counts the others."""
 
-_DONE_FOR = timedelta(days=30)
+_DONE_FLAG_LIFETIME = timedelta(days=30)
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A row as data. ``reference`` is the id that it is about. ``by`` is a user's id, for which the text says ``{by}``."""
+    """One row of a section."""
 
     text: str
     reference: str = ""
+    """The id of the account, ticket or other record that the row is about."""
     by: str = ""
+    """The id of the user who appears in ``text`` as the placeholder ``{by}``."""
     separator: str = ","
+    """The punctuation between ``reference`` and ``text``."""
     task: str = ""
-    """In a ``follow_up_section``: what tells the row from the others. If it is about an account, it begins with its id."""
+    """The key of a follow-up within its section. If the task is about an account, the key begins with the account id."""
     newest: str = ""
-    """The time or day of the newest fact behind that task, if newer ones can come."""
+    """The ISO time or date of the latest event behind a follow-up, if more can come. A later one reopens a finished task."""
     number: int = 1
-    """How many things the task stands for."""
+    """How many items the task stands for."""
     name: str = ""
-    """What the list ``today`` calls the ``reference``, if it is no person or ticket."""
+    """The display name of ``reference`` in the task list, if it is not a person or a ticket."""
 
     def text_with(self, user: str) -> str:
         """Return the text, with this name or id for its user."""
@@ -48,24 +52,25 @@ class Entry:
 
     def sentence(self, user: str | None = None) -> str:
         """Return the row as one line that begins with its reference."""
-        return f"{self.separator} ".join(filter(None, (self.reference, self.text_with(user or self.by))))
+        parts = (self.reference, self.text_with(user or self.by))
+        return f"{self.separator} ".join(part for part in parts if part)
 
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """The first rows of a section, the number of things that wait, and the number of rows that are left out.
-
-    If no section has a number, the e-mail is not sent. ``rows`` has the sentences of ``entries``.
-    """
+    """The content of a section."""
 
     rows: tuple[str, ...] = ()
+    """The first rows as sentences. ``entries`` has the same rows as data."""
     number: int = 0
+    """How many items are pending. If this is 0 in every section, the email is not sent."""
     left_out: int = 0
+    """How many rows did not fit."""
     entries: tuple[Entry, ...] = field(default=(), compare=False)
 
     def __post_init__(self) -> None:
         if not self.entries:
-            object.__setattr__(self, "entries", tuple(map(_entry, self.rows)))
+            object.__setattr__(self, "entries", tuple(map(_to_entry, self.rows)))
 
 
 @dataclass(slots=True, kw_only=True)
@@ -74,26 +79,26 @@ class DigestContext(Context):
 
     last_on: date | None = None
     includes_today: bool = False
-    """The e-mail leaves today's events for tomorrow. The list ``today`` shows them at once."""
+    """The email leaves today's events for tomorrow. The list ``today`` shows them at once."""
     reader: str | None = None
-    """The administrator who reads the list ``today``. The e-mail is the same for all."""
+    """The administrator who reads the list ``today``. The email is the same for all."""
 
     @property
     def since_last(self) -> tuple[datetime, datetime]:
-        """Return the time since the last digest, up to today. Normally it is yesterday."""
+        """Return the start and end of the period since the last digest. Normally that period is yesterday."""
         last_on = self.last_on or self.today - timedelta(days=1)
         until_on = self.today + timedelta(days=1) if self.includes_today else self.today
         return self.policy.day_begins(last_on), self.policy.day_begins(until_on)
 
     def days_since(self, moment: datetime) -> str:
-        """Return the number of days since a moment: ``today``, ``1 day``, ``12 days``."""
+        """Format the number of calendar days since a time: ``today``, ``1 day``, ``12 days``."""
         days = (self.today - self.policy.local_date(moment)).days
         if days <= 0:
             return "today"
         return "1 day" if days == 1 else f"{days} days"
 
     def ago(self, moment: datetime) -> str:
-        """Return when a moment was: ``today``, ``1 day ago``."""
+        """Format how long ago a time was: ``today``, ``1 day ago``."""
         days = self.days_since(moment)
         return days if days == "today" else f"{days} ago"
 
@@ -107,21 +112,24 @@ class Section:
     """A part of the digest. Its rows name ids, never persons (rule 27)."""
 
     place: int
+    """The section's position in the digest. It also identifies the section in the store."""
     title: str
     to_do: str
+    """The instruction for administrators."""
     find: Find
+    """Loads the rows."""
     page: str
     """The page that a row opens (``notifier.pages``). The ``reference`` of a row is its id there."""
     needs_you: bool
-    """Whether the administrators must do something. The subject of the e-mail counts only these sections."""
+    """Whether the administrators must do something. The subject of the email counts only these sections."""
     is_listed: bool = True
     """Whether the list ``today`` has the section too."""
     about: str = ""
     """What the ``reference`` of each row names, if the section has no page that says so."""
     is_slow: IsSlow | None = None
-    """Return whether the rows take too long for a page. The list ``today`` then shows those of the last e-mail."""
+    """Return whether the rows take too long for a page. The list ``today`` then shows those of the last email."""
     follow_up: str = ""
-    """The name under which administrators mark the rows as done, if no other message ends them."""
+    """The name under which administrators mark the rows as done, if the section has follow-ups."""
 
 
 _registered: list[Section] = []
@@ -139,10 +147,22 @@ def digest_section(
     is_slow: IsSlow | None = None,
     follow_up: str = "",
 ) -> Callable[[Find], Find]:
-    """Add a section to the digest. The function finds its rows. Sections are sorted by place."""
+    """Register a function that loads the rows of a digest section. ``Section`` describes the arguments."""
 
     def register(find: Find) -> Find:
-        _registered.append(Section(place, title, to_do, find, page, needs_you, is_listed, about, is_slow, follow_up))
+        section = Section(
+            place=place,
+            title=title,
+            to_do=to_do,
+            find=find,
+            page=page,
+            needs_you=needs_you,
+            is_listed=is_listed,
+            about=about,
+            is_slow=is_slow,
+            follow_up=follow_up,
+        )
+        _registered.append(section)
         return find
 
     return register
@@ -151,14 +171,14 @@ def digest_section(
 def follow_up_section(
     place: int, title: str, to_do: str, *, page: str = "", about: str = "", is_slow: IsSlow | None = None
 ) -> Callable[[Callable[[DigestContext], Awaitable[Iterable[Entry]]]], Find]:
-    """Add a section whose work is done outside the system. Of the function's tasks, those that are done are left out."""
+    """Register a section of follow-ups. The function returns all tasks, and those that are marked as done are left out."""
 
-    def register(tasks_of: Callable[[DigestContext], Awaitable[Iterable[Entry]]]) -> Find:
-        name = tasks_of.__name__.replace("_", "-")
+    def register(load_tasks: Callable[[DigestContext], Awaitable[Iterable[Entry]]]) -> Find:
+        name = load_tasks.__name__.replace("_", "-")
 
-        @wraps(tasks_of)
+        @wraps(load_tasks)
         async def find(context: DigestContext) -> Rows:
-            return await open_tasks(context, name, await tasks_of(context))
+            return await open_tasks(context, name, await load_tasks(context))
 
         return digest_section(place, title, to_do, page=page, about=about, is_slow=is_slow, follow_up=name)(find)
 
@@ -166,10 +186,10 @@ def follow_up_section(
 
 
 async def open_tasks(context: Context, follow_up: str, tasks: Iterable[Entry]) -> Rows:
-    """Return the tasks that nobody has marked as done, or that have a newer fact since."""
-    done = await follow_ups.done(context.tx, follow_up, since=context.now - _DONE_FOR)
-    waiting = [entry for entry in tasks if entry.task not in done or done[entry.task] < entry.newest]
-    return first_rows(waiting, sum(entry.number for entry in waiting))
+    """Return the tasks that nobody has marked as done, or that have had a newer event since then."""
+    done_through = await follow_ups.done(context.tx, follow_up, since=context.now - _DONE_FLAG_LIFETIME)
+    pending = [entry for entry in tasks if entry.task not in done_through or done_through[entry.task] < entry.newest]
+    return first_rows(pending, sum(entry.number for entry in pending))
 
 
 @cache
@@ -180,7 +200,7 @@ def sections() -> tuple[Section, ...]:
 
 
 async def keep_rows(context: Context, section: Section, found: Rows) -> None:
-    """Store what a section has found today."""
+    """Store today's rows of a section, so that the task list can show them without running a slow query."""
     # The sentences are the keys, so that 0.4.0 reads them as its list after a rollback.
     rows = {entry.sentence(): asdict(entry) for entry in found.entries}
     await digest_sections.keep(
@@ -189,35 +209,42 @@ async def keep_rows(context: Context, section: Section, found: Rows) -> None:
 
 
 async def kept_rows(context: Context, section: Section) -> tuple[date, Rows] | None:
-    """Return the day of the last digest and what a section found then, or None."""
-    kept = await digest_sections.kept(context.tx, section.place)
-    if kept is None:
+    """Return the date of the last digest and the section's rows in it, or None if none are stored."""
+    stored = await digest_sections.kept(context.tx, section.place)
+    if stored is None:
         return None
-    rows, number, left_out = json.loads(kept[1])
+    stored_on, content_json = stored
+    rows, number, left_out = json.loads(content_json)
+    # Release 0.4.0 stored a list of sentences instead.
     entries = [Entry(**fields) for fields in rows.values()] if isinstance(rows, dict) else rows
-    return kept[0], _rows(entries, number, left_out)
+    return stored_on, _build_rows(entries, number, left_out)
 
 
 def first_rows(rows: Sequence[Entry | str], number: int | None = None) -> Rows:
-    """Return the first rows. ``number`` is the number of things that wait, if a row stands for several."""
-    return _rows(rows[:ROWS_MAX], len(rows) if number is None else number, max(len(rows) - ROWS_MAX, 0))
+    """Return the rows that fit into a section. ``number`` is the count of pending items, if a row can stand for several."""
+    item_count = len(rows) if number is None else number
+    left_out = max(len(rows) - ROWS_MAX, 0)
+    return _build_rows(rows[:ROWS_MAX], item_count, left_out)
 
 
 async def rows_of(pages: AsyncIterator[Sequence[T]], write: Callable[[T], Entry | str]) -> Rows:
-    """Return the first rows of a query that yields pages. ``write`` makes a row."""
-    rows, number = list[Entry | str](), 0
+    """Return the first rows of a paginated query, and count the rest. ``write`` formats one item as a row."""
+    rows: list[Entry | str] = []
+    item_count = 0
     async for page in pages:
-        number += len(page)
-        rows += [write(one) for one in page[: ROWS_MAX - len(rows)]]
-    return _rows(rows, number, number - len(rows))
+        item_count += len(page)
+        room = ROWS_MAX - len(rows)
+        rows += [write(item) for item in page[:room]]
+    return _build_rows(rows, item_count, left_out=item_count - len(rows))
 
 
-def _rows(rows: Sequence[Entry | str], number: int, left_out: int) -> Rows:
-    entries = tuple(map(_entry, rows))
+def _build_rows(rows: Sequence[Entry | str], number: int, left_out: int) -> Rows:
+    entries = tuple(map(_to_entry, rows))
     return Rows(tuple(entry.sentence() for entry in entries), number, left_out, entries)
 
 
-def _entry(row: Entry | str) -> Entry:
+def _to_entry(row: Entry | str) -> Entry:
+    """Return a row as an entry. A plain sentence is parsed into its fields."""
     if not isinstance(row, str):
         return row
     fields = fields_of_row(row)
@@ -225,5 +252,5 @@ def _entry(row: Entry | str) -> Entry:
 
 
 def times(number: int) -> str:
-    """Return how often something happened, as rows say it."""
+    """Format how often something happened: ``once``, ``3 times``."""
     return "once" if number == 1 else f"{number} times"

@@ -13,35 +13,34 @@ from messages.errors import FieldFault
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """The message took effect. A sender that asked for an answer gets ``result``.
-
-    ``brings`` names prerequisites that exist now: messages that wait for them run at once. ``record`` is the record for the audit
-    trail, if the message does not name it. Neither counts in comparisons.
-    ``code`` and ``text`` tell the sender what did not take effect.
-    """
+    """The message took effect."""
 
     result: Mapping[str, JsonValue] | None = None
+    """The data for the reply, if the sender requested one."""
     brings: tuple[str, ...] = field(default=(), compare=False)
+    """The prerequisites that this message has created. Deferred messages that wait for them become due immediately."""
     record: str = field(default="", compare=False)
+    """The id of the affected record for the audit trail, if the message itself does not name it."""
     status: Accepted = "accepted"
     code: str | None = None
     text: str | None = None
+    """``code`` and ``text`` tell the sender about any part that did not take effect."""
 
 
 @dataclass
 class Refuse(Exception):
-    """A rule says no. The sender gets the code, the text and the field; the message is no dead letter.
-
-    A handler must not write anything before it refuses, unless ``is_kept``. Some refusals are themselves an effect: a failed
-    login is counted (rule 37), and a refused query is recorded (rule 24). ``result`` has further values for a program.
-    """
+    """A business rule rejects the message. The sender gets the code, the text and the field. This is not a dead letter."""
 
     code: str
     text: str
     field: str | None = None
     faults: tuple[FieldFault, ...] = ()
+    """The validation errors of individual fields."""
     is_kept: bool = False
+    """Whether the handler's writes are kept. Otherwise a handler must not write anything before it refuses. Some refusals have an
+    effect: a failed login is counted (rule 37), and a refused query is recorded (rule 24)."""
     result: Mapping[str, JsonValue] | None = None
+    """Additional machine-readable values for the reply."""
 
 
 @dataclass

@@ -1,14 +1,14 @@
-"""Scheduled functions of the rules. Each gets the time in its context, and never asks for it.
+"""Define sweeps, which are scheduled jobs. A sweep takes the time from its context and never reads a clock.
 
-* ``@daily("06:00")`` runs a function once a day. It sends e-mails and events.
+* ``@daily("06:00")`` runs a function once a day. It sends emails and events.
 * ``@every(minutes=5)`` does the same every few minutes. The function finds everything that is due, so a missed run loses nothing.
 * ``ChoreSweep`` deletes old rows once a day, in many short transactions.
 
-A function only reads ``context.tx``, outside any write transaction, and gives its writes to ``change``. The scheduler writes
-them and the e-mails in short steps. After a crash, or on a second machine, the function runs again from its start. So the
-occasion of an e-mail must not depend on the run, and a change must check that it is still due.
+A sweep only reads from ``context.tx``, outside any write transaction, and passes its writes to ``change``. The scheduler commits
+those and the emails in short steps. After a crash, or on a second machine, the function runs again from the start. So an email's
+deduplication key must not depend on the run, and a change must check that it is still due.
 
-Before the first day of duty, only sweeps with ``is_for_staff`` send e-mails. The others do their work in silence.
+Before the program goes live (``policy.first_day``), only sweeps with ``is_for_staff`` send emails. The others run without them.
 
 The name of the function is the name of the sweep. Its docstring appears in ``docs/reference/jobs.md``.
 """
@@ -26,7 +26,7 @@ from handlers.registry import feature_modules
 from store.messaging.outbox import OutgoingMessage
 
 Notices = Callable[[Context], AsyncIterator[None]]
-"""Sends e-mails and events, and asks for changes. At each ``yield``, the scheduler may write what has gathered."""
+"""A sweep's function. It adds emails, events and changes to its context. At each ``yield``, the scheduler may commit them."""
 
 Change = Callable[[Context], Awaitable[object]]
 """Writes a few rows, and sends what depends on them. It must not read more rows when the store grows."""
@@ -57,11 +57,13 @@ class Sweep:
     name: str
     at: time
     notices: Notices
+    """The function to run."""
     is_for_staff: bool = False
+    """Whether its emails go to the program's staff, who get them even before the program goes live."""
     catches_up: bool = False
-    """Whether it also sends the notices of missed days. A run that was cut off is no missed day, so it is finished first."""
+    """Whether it also runs for missed days. An interrupted run does not count as a missed day, and is always completed first."""
     waits_for_reports: bool = False
-    """Whether it is due only when the pharmacies' reports that arrived before its hour are processed."""
+    """Whether it is due only after the pharmacy submissions that arrived before its scheduled time are processed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +76,9 @@ class IntervalSweep:
     is_for_staff: bool = False
 
     def slot(self, moment: datetime) -> datetime:
-        """Return the beginning of the interval of a moment. It is the same on every machine."""
-        return moment - (moment - datetime(1970, 1, 1, tzinfo=moment.tzinfo)) % self.every
+        """Round a time down to the start of its interval. The result is the same on every machine."""
+        since_epoch = moment - datetime(1970, 1, 1, tzinfo=moment.tzinfo)
+        return moment - since_epoch % self.every
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +96,7 @@ AnySweep = Sweep | IntervalSweep | ChoreSweep
 def daily(
     at: str, *, is_for_staff: bool = False, catches_up: bool = False, waits_for_reports: bool = False
 ) -> Callable[[Notices], Sweep]:
-    """Run the function once a day at this time, in the programme's time zone."""
+    """Run the function once a day at this time, in the program's time zone."""
     return lambda notices: Sweep(
         notices.__name__, time.fromisoformat(at), notices, is_for_staff, catches_up, waits_for_reports
     )
@@ -106,11 +109,12 @@ def every(*, minutes: int, is_for_staff: bool = False) -> Callable[[Notices], In
 
 async def pages_of(sweep: Sweep | IntervalSweep, context: Context) -> AsyncIterator[Sequence[OutgoingMessage]]:
     """Run a sweep. Yield what it sends, a page at a time; the last page may be empty."""
-    is_silent = context.today < context.policy.first_day and not sweep.is_for_staff
+    suppresses_email = context.today < context.policy.first_day and not sweep.is_for_staff
 
     def take_page() -> Sequence[OutgoingMessage]:
-        page, context.outgoing = context.outgoing, []
-        return [one for one in page if one.channel != "mail"] if is_silent else page
+        page = context.outgoing
+        context.outgoing = []
+        return [message for message in page if message.channel != "mail"] if suppresses_email else page
 
     async for _ in sweep.notices(context):
         yield take_page()
@@ -121,5 +125,5 @@ async def pages_of(sweep: Sweep | IntervalSweep, context: Context) -> AsyncItera
 def sweeps() -> Mapping[str, AnySweep]:
     """Return all sweeps by name. They are in the file ``sweeps.py`` of each feature."""
     modules = feature_modules("sweeps")
-    found = [value for module in modules for value in vars(module).values() if isinstance(value, AnySweep)]
-    return MappingProxyType({sweep.name: sweep for sweep in sorted(found, key=lambda sweep: sweep.name)})
+    all_sweeps = [value for module in modules for value in vars(module).values() if isinstance(value, AnySweep)]
+    return MappingProxyType({sweep.name: sweep for sweep in sorted(all_sweeps, key=lambda sweep: sweep.name)})

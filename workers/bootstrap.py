@@ -1,4 +1,9 @@
-"""Run the roles of a process: worker, relay, scheduler and web."""
+"""Start and run the roles of a process.
+
+The *worker* consumes queues and runs handlers. The *relay* sends emails, events and replies from the outbox table. The
+*scheduler* runs scheduled jobs, and *web* serves HTTP. *Bulk work* is the slow work, such as files and imports, which a worker
+normally leaves to a child process.
+"""
 
 from __future__ import annotations
 
@@ -49,10 +54,10 @@ async def run(
     on_ready: Callable[[], None] | None = None,
     bulk_command: Sequence[str] = (),
 ) -> None:
-    """Run the roles until SIGTERM or SIGINT. Then finish the messages at hand within the drain deadline.
+    """Run the roles until SIGTERM or SIGINT. Then finish the current messages within the drain deadline.
 
     Args:
-        settings: those of the site.
+        settings: the site's settings.
         roles: what this process does.
         on_ready: called when all roles work. For a worker that is when it consumes every queue.
         bulk_command: starts a worker's bulk process (``BULK_COMMAND``). Without it, this process does the bulk work too, with
@@ -63,14 +68,17 @@ async def run(
     """
     renderer = _checked(renderer_of(settings)) if "relay" in roles else None
     async with open_process(settings) as process:
-        processor, is_worker = process.processor, "worker" in roles
-        await _refuse_wrong_site(settings, processor, roles)
-        await keep_host(process, is_worker=is_worker)
+        processor = process.processor
+        is_worker = "worker" in roles
+        await _check_site_configuration(settings, processor, roles)
+        await keep_host(process, is_worker=is_worker)  # This checks that the virtual host belongs to this database.
         bulk = BulkProcess(process, roles, bulk_command) if is_worker and bulk_command else BulkWork(process, roles)
         consumers = Consumers(settings, processor, process.watchdog).interactive(bulk.wake_backlog) if is_worker else []
 
         def consuming() -> Mapping[str, bool]:
-            return {**{consumer.queue: consumer.consuming.is_set() for consumer in consumers}, **bulk.consuming()}
+            """Return whether each queue is being consumed, for the health check and the heartbeat."""
+            own_queues = {consumer.queue: consumer.consuming.is_set() for consumer in consumers}
+            return {**own_queues, **bulk.consuming()}
 
         async def become_ready() -> None:
             await bulk.until_ready()
@@ -80,7 +88,9 @@ async def run(
         await process.begin([*consumers, *bulk.consumers])
         if renderer is not None:
             await _start_relay(process, renderer)
-        elif url := settings.amqp_url.get_secret_value():
+        elif (
+            url := settings.amqp_url.get_secret_value()
+        ):  # The relay runs in another process, so wake it through RabbitMQ.
             process.start_until_exit(call_relays(url, process.new_work.subscribe()))
         for service in await process.stack.enter_async_context(services):
             process.start(service)
@@ -89,12 +99,13 @@ async def run(
         process.stack.push_async_callback(heartbeat.finish)
         process.serve("heartbeat", heartbeat.run_once, poll_seconds=BEAT_SECONDS)
         start_checks(process, roles)
-        process.start(show_life(process.stopping))
+        process.start(show_life(process.stopping))  # This feeds systemd's watchdog.
         process.start_until_exit(become_ready())
         await process.until_done(settings.drain_seconds)
 
 
-async def _refuse_wrong_site(settings: Settings, processor: Processor, roles: Collection[Role]) -> None:
+async def _check_site_configuration(settings: Settings, processor: Processor, roles: Collection[Role]) -> None:
+    """Raise ``Misconfigured`` if the keys, the broker login, the database or the topology make it unsafe to start."""
     url = settings.amqp_url.get_secret_value()
     await refuse_unusable_audit_key(processor.store, settings)
     if "worker" in roles or "relay" in roles:
@@ -115,7 +126,7 @@ async def refuse_bad_topology(settings: Settings) -> None:
         management_of(settings),
         Examination(
             handler_budget_seconds=settings.handler_seconds,
-            body_bytes_max=0,  # a large test message would cost 30 MiB of memory at each start
+            body_bytes_max=0,  # A large test message would cost 30 MiB of memory at each start.
             probe_permissions=False,
         ),
     )
@@ -123,28 +134,44 @@ async def refuse_bad_topology(settings: Settings) -> None:
 
 
 def _checked(renderer: Renderer) -> Renderer:
+    """Return the renderer after checking its email templates."""
     renderer.check()
     return renderer
 
 
 async def _start_relay(process: Process, renderer: Renderer) -> None:
-    settings, processor, url = process.settings, process.processor, process.settings.amqp_url.get_secret_value()
+    """Start the relay's service loops: email, events and replies, deferred messages, and the listener that wakes them."""
+    settings = process.settings
+    processor = process.processor
+    amqp_url = settings.amqp_url.get_secret_value()
     transport = await process.stack.enter_async_context(transport_of(settings))
-    mail = MailSender(
-        processor.store, renderer, transport, processor.clock, settings.machine, settings.lease_seconds,
-        RecipientRules(settings.programme.mails_per_recipient_hour, renderer.urgent),
-        partial(with_links_opened, vault=processor.programme.vault),
-        connections=settings.smtp_connections, policy=settings.programme,
-    )  # fmt: skip
-    publish = OutboxPublisher(
-        NotedStore(process.notes), url, processor.clock,
-        leased_by=settings.machine, lease_seconds=settings.lease_seconds, legacy=settings.legacy_publishers,
-    )  # fmt: skip
-    process.stack.push_async_callback(publish.close)
-    waiting = DeferredProcessor(processor, settings.lease_seconds, process.watchdog.limit)
-    for name, run_once in {"mail": mail.run_once, "publish": publish.run_once, "waiting": waiting.run_once}.items():
+    mail_sender = MailSender(
+        store=processor.store,
+        renderer=renderer,
+        transport=transport,
+        clock=processor.clock,
+        leased_by=settings.machine,
+        lease_seconds=settings.lease_seconds,
+        rules=RecipientRules(settings.programme.mails_per_recipient_hour, renderer.urgent),
+        open_links=partial(with_links_opened, vault=processor.programme.vault),
+        connections=settings.smtp_connections,
+        policy=settings.programme,
+    )
+    journaled_store = NotedStore(process.notes)
+    publisher = OutboxPublisher(
+        journaled_store,
+        amqp_url,
+        processor.clock,
+        leased_by=settings.machine,
+        lease_seconds=settings.lease_seconds,
+        legacy=settings.legacy_publishers,
+    )
+    process.stack.push_async_callback(publisher.close)
+    deferred_processor = DeferredProcessor(processor, settings.lease_seconds, process.watchdog.limit)
+    services = {"mail": mail_sender.run_once, "publish": publisher.run_once, "waiting": deferred_processor.run_once}
+    for name, run_once in services.items():
         process.serve(name, process.pauses.unless_paused(name, run_once), on_new_work=True)
-    listener = WakeListener(url, process.new_work.send)
+    listener = WakeListener(amqp_url, process.new_work.send)
     process.stack.push_async_callback(listener.close)
     process.serve("wake", listener.run_once)
 
@@ -154,7 +181,8 @@ async def report_ready(
 ) -> None:
     """Report that the process is ready when every consumer consumes."""
     await until_consuming(consumers)
-    log.info("started", role=" ".join(roles), event_loop=type(asyncio.get_running_loop()).__module__.partition(".")[0])
-    notify("READY=1")
+    loop_package, _, _ = type(asyncio.get_running_loop()).__module__.partition(".")
+    log.info("started", role=" ".join(roles), event_loop=loop_package)
+    notify("READY=1")  # This goes to systemd.
     if on_ready is not None:
         on_ready()

@@ -3,8 +3,8 @@
     async with Publisher(url, app_id="portal") as publisher:
         answer = await publisher.ask(TicketOpened(...))
 
-A message is published again with the same ``message_id`` until RabbitMQ confirms it. The workers recognise the id, so a repeated
-message has no further effect.
+A message is published again with the same ``message_id`` until RabbitMQ confirms it. The workers recognize the id, so a repeated
+message has no additional effect. A message's *kind* is its type, such as ``ticket.opened``, and also its routing key.
 """
 
 from __future__ import annotations
@@ -50,13 +50,13 @@ def new_message_id() -> str:
     return str(uuid7())
 
 
-def _as_text(file_name: str) -> str:
+def _sanitize_file_name(file_name: str) -> str:
     """Return a file name that AMQP accepts. Each byte that is not UTF-8 becomes ``?``."""
     return file_name.encode("utf-8", "replace").decode()
 
 
 @contextmanager
-def _refusing_too_large(size: int) -> Iterator[None]:
+def _translate_size_refusal(size: int) -> Iterator[None]:
     """Turn RabbitMQ's refusal of a large body into an error that is not repeated.
 
     RabbitMQ closes the channel, so other messages on it get the same error. Only their size tells them apart.
@@ -64,10 +64,10 @@ def _refusing_too_large(size: int) -> Iterator[None]:
     try:
         yield
     except ChannelPreconditionFailed as error:
-        found = re.search(r"larger than (?:configured )?max size (\d+)", str(error))
-        if found is None or size <= int(found[1]):
+        limit_match = re.search(r"larger than (?:configured )?max size (\d+)", str(error))
+        if limit_match is None or size <= int(limit_match[1]):
             raise
-        text = f"The body is larger than {found[1]} bytes, the max_message_size of RabbitMQ."
+        text = f"The body is larger than {limit_match[1]} bytes, the max_message_size of RabbitMQ."
         raise Malformed(text, field="body", code="body_too_large") from error
 
 
@@ -80,11 +80,12 @@ class Publisher:
         self._app_id = app_id
         self._attempts_max = attempts_max
         self._sealing_key = sealing_key
-        """With the workers' public key, questions about patients are encrypted, so that no file of RabbitMQ names one."""
+        """The workers' public key. With it, queries about patients are encrypted, so that RabbitMQ's files name nobody."""
         self.user = unquote(urlsplit(amqp_url).username or "guest")
         """The broker user. Secrets are sealed for it: see ``SealingKey.seal``."""
         self._channel = PublishingChannel(amqp_url, name=f"pmp client {app_id}", prepare=self._consume_answers)
         self._answers = defaultdict[str, list[asyncio.Queue[Answer]]](list)
+        """One queue for each caller that is waiting, by message id."""
 
     async def __aenter__(self) -> Self:
         """Connect.
@@ -137,16 +138,21 @@ class Publisher:
         """Publish a message and return the answer, which the workers send after their commit.
 
         With the status ``waiting`` the answer is not final: the message waits for something. Ask again later with the same
-        ``message_id``, or wait here with ``is_final``. After the time-out the last answer is returned.
+        ``message_id``, or wait here with ``is_final``. After the timeout the last answer is returned.
 
         Raises:
             BrokerAway: no confirm or no answer in time. Ask again with the same ``message_id``.
         """
         body, content_type = encode(message)
         return await self.ask_body(
-            message.kind, body, content_type=content_type, message_id=message_id or new_message_id(),
-            file_name=file_name, timeout_seconds=timeout_seconds, is_final=is_final,
-        )  # fmt: skip
+            message.kind,
+            body,
+            content_type=content_type,
+            message_id=message_id or new_message_id(),
+            file_name=file_name,
+            timeout_seconds=timeout_seconds,
+            is_final=is_final,
+        )
 
     async def ask_body(
         self,
@@ -162,22 +168,29 @@ class Publisher:
     ) -> Answer:
         """Publish bytes unchanged and return the answer, as ``ask`` does. For gzipped bytes ``content_encoding`` is ``gzip``."""
         answer: Answer | None = None
-        failure = BrokerAway
+        timeout_error = (
+            BrokerAway  # Until RabbitMQ confirms the message, a timeout means that the broker is unavailable.
+        )
         try:
             with self.answers_to(message_id) as answers:
                 async with asyncio.timeout(timeout_seconds):
                     await self.publish_body(
-                        kind, body, content_type=content_type, message_id=message_id,
-                        content_encoding=content_encoding, file_name=file_name, reply_to=DIRECT_REPLY,
-                    )  # fmt: skip
-                    failure = Unanswered
+                        kind,
+                        body,
+                        content_type=content_type,
+                        message_id=message_id,
+                        content_encoding=content_encoding,
+                        file_name=file_name,
+                        reply_to=DIRECT_REPLY,
+                    )
+                    timeout_error = Unanswered
                     while answer is None or (is_final and not answer.is_final):
                         answer = await answers.get()
                     return answer
         except TimeoutError:
             if answer is not None:
                 return answer
-            raise failure("No answer came in time. Ask again with the same message_id.") from None
+            raise timeout_error("No answer came in time. Ask again with the same message_id.") from None
 
     @contextmanager
     def answers_to(self, message_id: str) -> Iterator[asyncio.Queue[Answer]]:
@@ -211,12 +224,14 @@ class Publisher:
             NotAuthorised: RabbitMQ does not let this user publish this kind.
             Misconfigured: RabbitMQ has no queue for this kind and no alternate exchange.
         """
-        if (size := len(message_id.encode())) > MESSAGE_ID_BYTES_MAX:
+        size = len(message_id.encode())
+        if size > MESSAGE_ID_BYTES_MAX:
             text = f"A message_id has at most {MESSAGE_ID_BYTES_MAX} bytes in UTF-8; this one has {size}."
             raise Invalid(text, field="message_id")
-        headers: HeadersType = {"file_name": _as_text(file_name)} if file_name else {}
-        if self._sealing_key is not None and is_private(kind):
-            headers["sealed_with"], body = self._sealing_key.key_id, self._sealing_key.seal_bytes(body)
+        headers: HeadersType = {"file_name": _sanitize_file_name(file_name)} if file_name else {}
+        if self._sealing_key is not None and is_private(kind):  # Queries about patients are encrypted.
+            headers["sealed_with"] = self._sealing_key.key_id
+            body = self._sealing_key.seal_bytes(body)
         message = aio_pika.Message(
             body,
             message_id=message_id,
@@ -233,13 +248,16 @@ class Publisher:
 
         async def publish() -> None:
             channel = await self._channel.open()
-            with as_broker_away(), _refusing_too_large(len(body)):
+            with as_broker_away(), _translate_size_refusal(len(body)):
                 exchange = await channel.get_exchange(INBOUND, ensure=False)
                 await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)
 
-        attempts = stop_after_attempt(self._attempts_max)
+        permanent_errors = (PublishError, ChannelAccessRefused)
+        with_retries = retrying(
+            *_NOT_CONFIRMED, never_after=permanent_errors, stop=stop_after_attempt(self._attempts_max)
+        )
         try:
-            await retrying(*_NOT_CONFIRMED, never_after=(PublishError, ChannelAccessRefused), stop=attempts)(publish)
+            await with_retries(publish)
         except PublishError as error:
             raise Misconfigured("RabbitMQ has no queue for this kind. Run `pmp doctor`.") from error
         except ChannelAccessRefused as error:
@@ -251,10 +269,10 @@ class Publisher:
 
     async def _consume_answers(self, channel: AbstractChannel) -> None:
         replies = await channel.get_queue(DIRECT_REPLY, ensure=False)
-        await replies.consume(self._answered, no_ack=True)
+        await replies.consume(self._dispatch_answer, no_ack=True)
 
-    async def _answered(self, message: AbstractIncomingMessage) -> None:
-        if waiting := self._answers.get(message.correlation_id or ""):
+    async def _dispatch_answer(self, message: AbstractIncomingMessage) -> None:
+        if answer_queues := self._answers.get(message.correlation_id or ""):
             answer = Answer.model_validate_json(message.body)
-            for answers in waiting:
-                answers.put_nowait(answer)
+            for answer_queue in answer_queues:
+                answer_queue.put_nowait(answer)

@@ -1,4 +1,4 @@
-"""Build each part from the settings. Large libraries are imported when they are needed, so that commands start sooner."""
+"""Build each component from the settings. Large libraries are imported on demand, so that commands start faster."""
 # ruff: noqa: PLC0415
 
 from __future__ import annotations
@@ -35,21 +35,21 @@ if TYPE_CHECKING:
 
 
 def now() -> datetime:
-    """Return the present time. No process reads another clock."""
+    """Return the current time. No process reads another clock."""
     return datetime.now(UTC)
 
 
 @asynccontextmanager
 async def open_store(settings: Settings) -> AsyncIterator[Store]:
     """Open the store of the settings. Close it at the end."""
-    where = settings.store.get_secret_value()
+    location = settings.store.get_secret_value()
     store: Store
-    if is_postgres(where):
+    if is_postgres(location):
         from store.engines.postgres import open_postgres
 
-        store = await open_postgres(where, tls=postgres_tls(where, settings.unverified_hosts))
+        store = await open_postgres(location, tls=postgres_tls(location, settings.unverified_hosts))
     else:
-        store = await open_sqlite(Path(where))
+        store = await open_sqlite(Path(location))
     try:
         yield store
     finally:
@@ -57,42 +57,46 @@ async def open_store(settings: Settings) -> AsyncIterator[Store]:
 
 
 async def use_patient_secret(store: Store) -> None:
-    """Load the secret with which the store makes the ids of patients."""
+    """Load the secret from which this process derives patient ids. Create it if the store has none yet."""
     secret = await store.read(patients.get_secret)
-    use_secret(await store.write(patients.make_secret) if secret is None else secret)
+    if secret is None:
+        secret = await store.write(patients.make_secret)
+    use_secret(secret)
 
 
 async def examine_broker(settings: Settings) -> list[Finding]:
-    """Return what `pmp doctor` finds about RabbitMQ, the worst first. Without management API it is less."""
+    """Return the findings of `pmp doctor` about RabbitMQ, worst first. Fewer checks run without the management API."""
     from workers.broker.doctor import Examination, examine
 
-    needs = Examination(handler_budget_seconds=settings.handler_seconds, body_bytes_max=settings.file_bytes_max)
-    found = await examine(plan(), settings.amqp_url.get_secret_value(), management_of(settings), needs)
-    return worst_first([*found, *await _examine_ownership(settings)])
+    requirements = Examination(handler_budget_seconds=settings.handler_seconds, body_bytes_max=settings.file_bytes_max)
+    findings = await examine(plan(), settings.amqp_url.get_secret_value(), management_of(settings), requirements)
+    return worst_first([*findings, *await _examine_ownership(settings)])
 
 
 async def _examine_ownership(settings: Settings) -> list[Finding]:
-    """Return why no process would start with this store on this virtual host. Create and claim nothing."""
+    """Check that the RabbitMQ virtual host belongs to this database. If it does not, no process starts. This changes nothing."""
     from workers.recovery.ownership import look_at_host, mismatch
 
-    where, ours = settings.store.get_secret_value(), identity.Identity()
+    location = settings.store.get_secret_value()
+    database_identity = identity.Identity()  # A database that does not exist yet has an empty identity.
     try:
         host = await look_at_host(settings.amqp_url.get_secret_value())
-        if is_postgres(where) or Path(where).exists():  # noqa: ASYNC240 - one look
+        if is_postgres(location) or Path(location).exists():  # noqa: ASYNC240 - a single quick check
             async with open_store(settings) as store:
-                ours = await store.read(identity.get)
+                database_identity = await store.read(identity.get)
     except (PmpError, OSError) as error:
         return [finding("database.unseen", "database", error=error)]
-    return [found] if (found := mismatch(ours, host)) else []
+    conflict = mismatch(database_identity, host)
+    return [conflict] if conflict else []
 
 
 def programme_of(settings: Settings) -> Programme:
-    """Return the programme's rules and people for handlers and sweeps."""
+    """Return the program's rules and people for handlers and sweeps."""
     return Programme(
-        settings.programme,
-        Vault(settings.private_keys()),
-        settings.administrators,
-        settings.submitters,
+        policy=settings.programme,
+        vault=Vault(settings.private_keys()),
+        administrators=settings.administrators,
+        submitters=settings.submitters,
         roles=load_roles(settings.roles_file),
         publishers=Publishers(settings.publishers, settings.speaks_for, settings.legacy_publishers),
         audit_keys=settings.keys_of_audit(),
@@ -120,7 +124,7 @@ def operator_of(settings: Settings) -> Operator:
 
 
 def renderer_of(settings: Settings) -> Renderer:
-    """Return the renderer with the programme's sender and the site's own templates."""
+    """Return the renderer with the program's sender and the site's own templates."""
     from notifier.render import Renderer
 
     sender = Sender(
@@ -145,19 +149,19 @@ def renderer_of(settings: Settings) -> Renderer:
 
 
 def transport_of(settings: Settings) -> Transport:
-    """Return the transport for e-mails: a folder or a mail server."""
+    """Return the transport for emails: a folder or a mail server."""
     from notifier.folder import FolderTransport
     from notifier.oauth import OAuthClient
     from notifier.smtp import SmtpSettings, SmtpTransport
 
     if settings.transport == "folder":
         return FolderTransport(settings.mail_folder)
-    client = (
+    oauth_credentials = (
         settings.smtp_oauth_token_url,
         settings.smtp_oauth_client_id,
         settings.smtp_oauth_client_secret.get_secret_value(),
     )
-    if any(client) and not all(client):
+    if any(oauth_credentials) and not all(oauth_credentials):
         raise Misconfigured("OAuth needs smtp_oauth_token_url, smtp_oauth_client_id and smtp_oauth_client_secret.")
     return SmtpTransport(
         SmtpSettings(
@@ -169,7 +173,7 @@ def transport_of(settings: Settings) -> Transport:
             ca_file=settings.smtp_ca_file,
             local_hostname=settings.smtp_local_hostname or None,
             connections=settings.smtp_connections,
-            oauth=OAuthClient(*client, settings.smtp_oauth_scope) if any(client) else None,
+            oauth=OAuthClient(*oauth_credentials, settings.smtp_oauth_scope) if any(oauth_credentials) else None,
         )
     )
 

@@ -1,4 +1,7 @@
-"""Ask for patients' histories and for lists as a portal does, and open the encrypted answers (rules 80–93, 108)."""
+"""Request patient reports and lists as a portal does, and decrypt the replies (rules 80–93, 108).
+
+Each message carries a new public key (``answer_key``). The workers encrypt the reply to it, and only this client can decrypt it.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ __all__ = ["A", "HistoryClient", "NotAnswered", "ask_privately"]
 
 A = TypeVar("A", HistoryAnswer, ListPage)
 
-_SECONDS = 30.0
+_TIMEOUT_SECONDS = 30.0
 """The workers answer within a second, and an answer expires after 30 seconds (rule 110)."""
 
 
@@ -62,35 +65,37 @@ class HistoryClient:
         Raises:
             NotAnswered: there is no encrypted answer.
         """
-        about = {"request_id": self.request_id, "requester": self.account}
-        opened = await ask_privately(self.publisher, kind, HistoryAnswer, **about | fields)
-        if opened.request_id != self.request_id:
-            raise _another()
-        return opened
+        request_fields = {"request_id": self.request_id, "requester": self.account}
+        decrypted = await ask_privately(self.publisher, kind, HistoryAnswer, **request_fields | fields)
+        if decrypted.request_id != self.request_id:
+            raise _build_mismatch_error()
+        return decrypted
 
 
 async def ask_privately(publisher: Publisher, kind: type[Message], answers: type[A], **fields: Any) -> A:
-    """Send a message with a new key, and return the opened answer.
+    """Send a message of the class ``kind`` with a new key, and return the decrypted reply as the model ``answers``.
 
     Raises:
         NotAnswered: there is no encrypted answer.
         Malformed: the answer belongs to another question.
     """
-    key, message_id = make_key(), new_message_id()
-    message = kind.model_validate(fields | {"answer_key": AnswerKey.model_validate(public_part(key))})
-    answer = await publisher.ask(message, message_id=message_id, timeout_seconds=_SECONDS)
-    sealed = (answer.result or {}).get("sealed")
-    if not isinstance(sealed, str):
+    private_key = make_key()
+    message_id = new_message_id()
+    public_key = AnswerKey.model_validate(public_part(private_key))
+    message = kind.model_validate(fields | {"answer_key": public_key})
+    answer = await publisher.ask(message, message_id=message_id, timeout_seconds=_TIMEOUT_SECONDS)
+    ciphertext = (answer.result or {}).get("sealed")
+    if not isinstance(ciphertext, str):
         raise NotAnswered(answer)
-    opened = answers.model_validate_json(open_sealed(sealed, key))
-    if isinstance(message, HistoryReportReopened):  # The answer is as it was, so it names the first message (rule 112).
-        is_ours = getattr(opened, "request_id", None) == message.request_id
+    decrypted = answers.model_validate_json(open_sealed(ciphertext, private_key))
+    if isinstance(message, HistoryReportReopened):  # A stored report still names the original message (rule 112).
+        matches_request = getattr(decrypted, "request_id", None) == message.request_id
     else:
-        is_ours = opened.message_id == message_id
-    if not is_ours:
-        raise _another()
-    return opened
+        matches_request = decrypted.message_id == message_id
+    if not matches_request:
+        raise _build_mismatch_error()
+    return decrypted
 
 
-def _another() -> Malformed:
-    return Malformed("This is the answer to another question.")  # anyone can encrypt to a public key
+def _build_mismatch_error() -> Malformed:
+    return Malformed("This is the answer to another question.")  # Anyone can encrypt to a public key.
