@@ -450,6 +450,8 @@ MOVED = {
     "workers.cli.watched_folder": "workers.cli.senders.watched_folder",
     "workers.cli.web": "workers.cli.operators.console",
     "workers.command_support.files:read_unpacked": "workers._legacy",
+    "workers.consumer.outcome_writer:OutcomeWriter.finish": "flush",
+    "workers.consumer.processor:Processor.finish": "store_decision",
     "workers.consuming.answers": "workers.consumer.answers",
     "workers.consuming.attempt": "workers.consumer.attempt",
     "workers.consuming.audit_entry": "workers.consumer.audit_entry",

@@ -96,7 +96,7 @@ class Consumers:
     def _of_dead(self, queue: str, dead: Dead) -> QueueConsumer:
         async def store(batch: Sequence[Delivered]) -> None:
             envelopes = [to_envelope(delivered) for delivered in batch]
-            await self.processor.finish(Attempt(envelopes, self.processor.clock(), is_counted=True), dead)
+            await self.processor.store_decision(Attempt(envelopes, self.processor.clock(), is_counted=True), dead)
 
         return self._consumer(replace(self._limits(queue), prefetch=50), store)
 
