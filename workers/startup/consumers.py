@@ -116,7 +116,7 @@ class Consumers:
 
         async def store(batch: Sequence[Delivered]) -> None:
             envelopes = [to_envelope(delivered) for delivered in batch]
-            await self.processor.finish(Attempt(envelopes, self.processor.clock(), is_counted=True), dead)
+            await self.processor.store_decision(Attempt(envelopes, self.processor.clock(), is_counted=True), dead)
 
         return self._build_consumer(replace(self._build_settings(queue), prefetch=50), store)
 
