@@ -47,7 +47,7 @@ async def test_a_replay_does_not_let_a_new_message_pass_with_the_old_sealing(tmp
     async with upgraded("format2", str(tmp_path / "pmp.db"), tmp_path) as site:
         envelope = old_message(site, "account.password_set", {"account_id": "doctor"}, story.NEW_PASSWORD)
         now, operator = site.clock.now, factory.operator_of(site.settings)
-        await site.processor.finish(Attempt([envelope], now), Dead(Reason("handler_failed", "It failed.")))
+        await site.processor.store_decision(Attempt([envelope], now), Dead(Reason("handler_failed", "It failed.")))
         ((no,),) = await site.rows("SELECT no FROM dead_letters WHERE message_id = 'old'")
         until = now + timedelta(days=1)
         await site.store.write(
