@@ -1,4 +1,4 @@
-"""Check e-mail addresses, and the data of the programme that sends e-mails.
+"""Validate email addresses, and the sender details that the monitoring program puts into every email.
 
 Sources: RFC 5321 §4.1.2 and §4.5.3.1 (shape and lengths), RFC 6531 (letters beyond ASCII), RFC 5890 (domains).
 """
@@ -15,6 +15,7 @@ from notifier.pages import pages
 from notifier.template_variables import one_line
 
 _ATOM = re.compile(r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]+")
+"""One dot-separated piece of the local part, which is the text before the @."""
 _LABEL = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
 _FORBIDDEN_CATEGORIES = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zs", "Zl", "Zp"})
 """Spaces, and characters that are hidden or control the text. International mailbox names cannot contain them."""
@@ -23,13 +24,13 @@ WARRANTY = (
     "{programme_short} does not warrant that prescription data are correct or complete. Check important entries with the "
     "pharmacy or prescriber."
 )
-"""The last line of e-mails about prescription data (rule 50)."""
+"""The last line of emails about prescription data (rule 50)."""
 
 
 def mailbox(address: str) -> str:
-    """Return the address for the mail server: the domain in ASCII and lower case.
+    """Return an address as the mail server gets it, with the domain in lowercase ASCII.
 
-    Quoted names and IP addresses are refused. Nobody registers with one, but attackers use them.
+    Quoted names and IP addresses are rejected. Nobody registers with one, but attackers use them.
 
     Raises:
         RecipientRefused: it cannot be a mailbox. The error does not contain the address.
@@ -37,9 +38,10 @@ def mailbox(address: str) -> str:
     local, at, domain = address.rpartition("@")
     if not at:
         raise RecipientRefused("an e-mail address has one @", field="recipient")
-    local, ascii_domain = unicodedata.normalize("NFC", local), _domain(domain)
+    local = unicodedata.normalize("NFC", local)
+    ascii_domain = _normalize_domain(domain)
     for atom in local.split("."):
-        if not _ATOM.fullmatch(atom) and not _is_international(atom):
+        if not _ATOM.fullmatch(atom) and not _is_international_atom(atom):
             raise RecipientRefused("the part before the @ is not one plain mailbox name", field="recipient")
     if len(local.encode()) > 64:
         raise RecipientRefused("the part before the @ is longer than 64 octets", field="recipient")
@@ -48,19 +50,21 @@ def mailbox(address: str) -> str:
     return f"{local}@{ascii_domain}"
 
 
-def _is_international(atom: str) -> bool:
+def _is_international_atom(atom: str) -> bool:
     return not atom.isascii() and all(
-        _ATOM.fullmatch(letter) if letter.isascii() else unicodedata.category(letter) not in _FORBIDDEN_CATEGORIES
-        for letter in atom
+        _ATOM.fullmatch(character)
+        if character.isascii()
+        else unicodedata.category(character) not in _FORBIDDEN_CATEGORIES
+        for character in atom
     )
 
 
-def _domain(domain: str) -> str:
-    written = unicodedata.normalize("NFC", domain).lower()
+def _normalize_domain(domain: str) -> str:
+    normalized = unicodedata.normalize("NFC", domain).lower()
     try:
-        ascii_domain = written.encode("idna").decode("ascii")
+        ascii_domain = normalized.encode("idna").decode("ascii")
         # Python has the older IDNA standard. It turns "ß" into "ss", which may be the domain of somebody else.
-        if not written.isascii() and ascii_domain.encode("ascii").decode("idna") != written:
+        if not normalized.isascii() and ascii_domain.encode("ascii").decode("idna") != normalized:
             ascii_domain = ""
     except UnicodeError:
         ascii_domain = ""
@@ -72,7 +76,7 @@ def _domain(domain: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Sender:
-    """The programme that sends the e-mails, and what every e-mail shows of it (rule 27).
+    """The monitoring program that sends the emails, and the details that every email shows (rule 27).
 
     Raises:
         Misconfigured: an entry is not an address, or it contains control characters. The error names the entry.
@@ -88,6 +92,7 @@ class Sender:
     portal_url: str
     reply_to: str | None = None
     disclaimer: str = WARRANTY
+    """The last line of emails about prescription data."""
     language: str = "en"
     list_id_domain: str | None = None
     message_id_domain: str | None = None
@@ -95,6 +100,7 @@ class Sender:
     """Pages whose addresses differ from ``notifier.pages.PAGES``."""
     contact_fax: str = ""
     identity_form_url: str = ""
+    """Where applicants download the blank identity form."""
 
     def __post_init__(self) -> None:
         for name in ("from_address", "contact_email", "reply_to"):
@@ -120,4 +126,4 @@ class Sender:
                 raise Misconfigured(f"sender.{name} must be letters, digits, dots and hyphens")
         if not re.fullmatch(r"https?://[\x21-\x7e]+", self.portal_url):
             raise Misconfigured("sender.portal_url must be a web address")
-        pages(self.portal_url, self.portal_pages)
+        pages(self.portal_url, self.portal_pages)  # Raises if a page's name or address is invalid.

@@ -1,8 +1,9 @@
-"""The list of all notices. Each has a folder ``templates/<family>/<notice>/``.
+"""The catalog of all notices. A notice is a type of email, and a fact is one of its template variables.
 
-A folder contains ``subject.txt``, ``body.txt``, ``body.html`` and ``notice.toml``. The last one has the entries of ``Template``.
-Its ``[attachments]`` name a CSV file, the list of facts in it, and when it is attached: ``always``, or only ``when_cut``,
-because the e-mail does not show all rows.
+Each notice has a folder ``templates/<family>/<notice>/`` with ``subject.txt``, ``body.txt``, ``body.html`` and ``notice.toml``.
+The last one has the fields of ``Template``. Its ``[facts]`` declare the shape (type) of each variable, with ``?`` if it is
+optional. Its ``[attachments]`` name a CSV file, the list variable that fills it, and when it is attached: ``always``, or only
+``when_cut``, which means that the email itself does not show all rows.
 """
 
 from __future__ import annotations
@@ -20,29 +21,29 @@ from notifier.template_variables import ROWS_SHOWN, SHAPES, Fact, Table
 TEMPLATES = Path(__file__).parent / "templates"
 AUDIENCES = frozenset({"applicant", "user", "submitter", "requester", "practitioner", "administrators", "agency"})
 LIST = "notices"
-"""The fact of a notice that lists others. A row has ``title``, ``opening``, ``link`` and all facts of the other notice."""
-_ATTACHED_FROM_ROWS = MappingProxyType({"always": 1, "when_cut": ROWS_SHOWN + 1})
+"""The variable of a notice that combines others. Each row has ``title``, ``opening``, ``link`` and the other's variables."""
+_MIN_ROWS_TO_ATTACH = MappingProxyType({"always": 1, "when_cut": ROWS_SHOWN + 1})
 
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """A notice without its texts.
+    """The metadata of a notice, from its ``notice.toml``.
 
     Args:
         name: ``<family>.<notice>``, as in the outbox.
         purpose: when it is sent, in one sentence.
         audience: who gets it.
         rule: the number of the rule that requires it.
-        on_unknown: what to do if nobody knows whether it was sent. ``resend`` sends it once more with the same Message-ID.
+        on_unknown: what to do if it is unknown whether it was sent. ``resend`` sends it once more with the same Message-ID.
             ``hold`` leaves the decision to an operator.
-        deadline_days: for so many days it is worth sending.
-        urgent: it is sent first, even if the recipient has reached the hourly limit, or if earlier e-mails came back.
+        deadline_days: for how many days it is worth sending.
+        urgent: it is sent first, even if the recipient has reached the hourly limit, or if earlier emails bounced.
         digest: it is sent regularly, so it has a List-Id.
-        disclaimer: it is about prescription data, so it ends with the programme's disclaimer (rule 50).
-        listed_in: if several such notices to one person are due at the same time, this notice replaces them and lists them.
-        facts: what the texts need.
+        disclaimer: it is about prescription data, so it ends with the program's disclaimer (rule 50).
+        listed_in: the notice that replaces and lists several of these, if they are due for one person at the same time.
+        facts: the declarations of the template variables.
         tables: the CSV files to attach, by name.
-        sample: made-up facts for a preview.
+        sample: fictitious values of the variables, for a preview.
     """
 
     name: str
@@ -66,15 +67,16 @@ def catalogue(folder: Path = TEMPLATES) -> tuple[Template, ...]:
     Raises:
         Misconfigured: a ``notice.toml`` is wrong. The error names the notice and the entry.
     """
-    return tuple(_read(file) for file in sorted(folder.glob("*/*/notice.toml")))
+    return tuple(_read_template(file) for file in sorted(folder.glob("*/*/notice.toml")))
 
 
-def _read(file: Path) -> Template:
+def _read_template(file: Path) -> Template:
     name = f"{file.parent.parent.name}.{file.parent.name}"
     try:
         entries = tomllib.loads(file.read_text("utf-8"))
-        facts = _facts(entries.pop("facts", {}))
-        template = Template(name=name, facts=facts, tables=_tables(entries.pop("attachments", {}), facts), **entries)
+        facts = _parse_variables(entries.pop("facts", {}))
+        tables = _parse_attachments(entries.pop("attachments", {}), facts)
+        template = Template(name=name, facts=facts, tables=tables, **entries)
     except (OSError, tomllib.TOMLDecodeError, LookupError, TypeError, ValueError) as error:
         raise Misconfigured(f"notice {name}: notice.toml is wrong: {error}") from error
     if template.audience not in AUDIENCES or template.on_unknown not in ("resend", "hold"):
@@ -82,20 +84,22 @@ def _read(file: Path) -> Template:
     return template
 
 
-def _facts(declared: Mapping[str, object]) -> tuple[Fact, ...]:
-    return tuple(_fact(name, shape) for name, shape in declared.items())
+def _parse_variables(declared: Mapping[str, object]) -> tuple[Fact, ...]:
+    return tuple(_parse_variable(name, shape) for name, shape in declared.items())
 
 
-def _fact(name: str, shape: object) -> Fact:
+def _parse_variable(name: str, shape: object) -> Fact:
     if isinstance(shape, Mapping):
-        return Fact(name, "rows", fields=_facts(shape))
+        return Fact(name, "rows", fields=_parse_variables(shape))
     if not isinstance(shape, str) or shape.removesuffix("?") not in SHAPES:
         raise ValueError(f"the fact {name} has no known shape")
     return Fact(name, shape.removesuffix("?"), optional=shape.endswith("?"))
 
 
-def _tables(entries: Mapping[str, Mapping[str, str]], facts: tuple[Fact, ...]) -> Mapping[str, Table]:
-    lists = {fact.name: fact for fact in facts if fact.shape == "rows"}
-    return MappingProxyType(
-        {file: Table(lists[one["list"]], _ATTACHED_FROM_ROWS[one["attached"]]) for file, one in entries.items()}
-    )
+def _parse_attachments(entries: Mapping[str, Mapping[str, str]], facts: tuple[Fact, ...]) -> Mapping[str, Table]:
+    list_variables = {fact.name: fact for fact in facts if fact.shape == "rows"}
+    tables = {}
+    for file_name, attachment in entries.items():
+        variable = list_variables[attachment["list"]]
+        tables[file_name] = Table(variable, from_rows=_MIN_ROWS_TO_ATTACH[attachment["attached"]])
+    return MappingProxyType(tables)

@@ -1,8 +1,11 @@
-"""Send one e-mail over an open SMTP connection.
+"""Send one email over an open SMTP connection.
 
-``data()`` of aiosmtplib has one time limit for everything, and it cannot call us before the content. So this module sends the
-commands itself. If the last answer is missing, the server has usually accepted the e-mail. So the result is unknown, not failed
+``data()`` of aiosmtplib has one time limit for everything, and has no callback before the content. So this module sends the
+commands itself. If the final reply is missing, the server has usually accepted the email, so the result is unknown, not failed
 (RFC 5321 §4.5.3.2.6).
+
+The result (``Sent``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
+``ServerMisconfigured``. A temporary failure ``is_about_site`` if it affects all our emails, and not only this one.
 """
 
 from __future__ import annotations
@@ -37,51 +40,52 @@ class Stage(Enum):
 
 _LOGIN_FAILED = frozenset({454, 530, 534, 535, 538})
 """The login or the encryption is missing or wrong (RFC 4954 §6). This does not depend on the command."""
-_ABOUT_THIS_MAIL = frozenset({552, 555})
-"""The e-mail is too large, or its address is international. Other refusals of the sender concern all e-mails."""
+_CODES_ABOUT_ONE_EMAIL = frozenset({552, 555})
+"""The email is too large, or its address is international. Other refusals of the sender concern all emails."""
 _BUSY = frozenset({421, 432})
 """The service is not available (RFC 5321 §4.2.3), or has too many connections from us (Microsoft 365)."""
-_NOT_ALLOWED = ("4.7.1 ", "5.7.")
-_PASSING = re.compile(r"^4\.\d|temporar|throttl|try again", re.IGNORECASE)
-"""A 454 that names a passing cause, such as 4.7.0 at the login (RFC 4954 §6)."""
+_PERMISSION_DENIED_STATUSES = ("4.7.1 ", "5.7.")
+_TRANSIENT_TEXT = re.compile(r"^4\.\d|temporar|throttl|try again", re.IGNORECASE)
+"""The text of a 454 reply that names a transient cause, such as 4.7.0 at the login (RFC 4954 §6)."""
 
 
-def _accepts(stage: Stage, code: int) -> bool:
+def _can_continue(stage: Stage, code: int) -> bool:
     """Return whether sending can go on after this step."""
     return code == 354 if stage is Stage.DATA else 200 <= code < 300
 
 
 def result_of_reply(stage: Stage, code: int, reply: str) -> Sent:
-    """Return the result of an e-mail after the server's last answer (RFC 5321 §4.2 and §4.3.2).
+    """Return the result of an email, given the server's last reply (RFC 5321 §4.2 and §4.3.2).
 
-    If the server refuses us before it knows the recipient, it would refuse every e-mail. So this is a wrong setting.
+    If the server rejects us before it knows the recipient, it would reject every email, so a setting must be wrong.
     """
     reply = plain_reply(reply)
-    if _accepts(stage, code) and stage is Stage.CONTENT:
+    if _can_continue(stage, code) and stage is Stage.CONTENT:
         return Accepted(reply)
-    is_passing = code == 454 and bool(_PASSING.search(reply)) and not reply.startswith(_NOT_ALLOWED)
-    if code in _LOGIN_FAILED and not is_passing:
+    is_transient = (
+        code == 454 and bool(_TRANSIENT_TEXT.search(reply)) and not reply.startswith(_PERMISSION_DENIED_STATUSES)
+    )
+    if code in _LOGIN_FAILED and not is_transient:
         return ServerMisconfigured(f"{code} at {stage.value}: {reply}")
     if 400 <= code < 500:
-        return Temporary(
-            code, reply, is_about_site=is_passing or code in _BUSY or stage in (Stage.CONNECT, Stage.SENDER)
-        )
+        affects_all_emails = is_transient or code in _BUSY or stage in (Stage.CONNECT, Stage.SENDER)
+        return Temporary(code, reply, is_about_site=affects_all_emails)
     if 500 <= code < 600:
-        return _refused(stage, code, reply)
+        return _classify_rejection(stage, code, reply)
     if stage is Stage.CONTENT:
         return Unknown(f"the answer to {stage.value} was none SMTP knows")
     return Temporary(None, f"the answer to {stage.value} was none SMTP knows")
 
 
-def _refused(stage: Stage, code: int, reply: str) -> Refused | ServerMisconfigured:
-    if stage is Stage.CONNECT or (stage is Stage.SENDER and code not in _ABOUT_THIS_MAIL):
+def _classify_rejection(stage: Stage, code: int, reply: str) -> Refused | ServerMisconfigured:
+    if stage is Stage.CONNECT or (stage is Stage.SENDER and code not in _CODES_ABOUT_ONE_EMAIL):
         return ServerMisconfigured(f"{code} at {stage.value}: {reply}")
     return Refused(code, reply, is_after_recipient=stage in (Stage.DATA, Stage.CONTENT))
 
 
 def _result_after_login(stage: Stage, code: int, reply: str) -> Sent:
-    """After the login, 454 means "too fast" (Amazon SES), unless its status says that we lack a right (RFC 3463 §3.8)."""
-    if code == 454 and not reply.startswith(_NOT_ALLOWED):
+    """After the login, 454 means "too fast" (Amazon SES), unless its status says that we lack permission (RFC 3463 §3.8)."""
+    if code == 454 and not reply.startswith(_PERMISSION_DENIED_STATUSES):
         return Temporary(code, plain_reply(reply), is_about_site=True)
     return result_of_reply(stage, code, reply)
 
@@ -99,48 +103,51 @@ async def deliver(
     command_seconds: float,
     final_seconds: float,
 ) -> Sent:
-    """Send an e-mail and return the result.
+    """Send an email and return the result.
 
     Args:
         smtp: an open connection. The login is done.
-        mail: the e-mail.
-        before_final: awaited before the server gets the content.
-        is_reused: the connection has sent another e-mail before, so the server may have closed it.
-        command_seconds: the time limit for the answer to a command.
-        final_seconds: the time limit for the answer to the content.
+        mail: the email.
+        before_final: awaited just before the content is sent. The caller records that the server may have the email from now on.
+        is_reused: the connection has sent another email before, so the server may have closed it.
+        command_seconds: the time limit for the reply to a command.
+        final_seconds: the time limit for the reply to the content.
 
     Raises:
-        ConnectionExpired: before ``before_final`` was awaited.
+        ConnectionExpired: the server has closed a reused connection. This is raised only before ``before_final``.
     """
-    utf8 = not mail.recipient.isascii()
-    if utf8 and not smtp.supports_extension("smtputf8"):
+    needs_utf8 = not mail.recipient.isascii()
+    if needs_utf8 and not smtp.supports_extension("smtputf8"):
         return Refused(553, "the mail server does not take international addresses (SMTPUTF8)")
-    options = b" SMTPUTF8 BODY=8BITMIME" if utf8 else b""
+    options = b" SMTPUTF8 BODY=8BITMIME" if needs_utf8 else b""
     commands = (
         (Stage.SENDER, b"MAIL FROM:<%b>%b" % (mail.sender.encode(), options)),
         (Stage.RECIPIENT, b"RCPT TO:<%b>" % mail.recipient.encode()),
         (Stage.DATA, b"DATA"),
     )
     for stage, command in commands:
+        may_have_expired = is_reused and stage is Stage.SENDER
         try:
             reply = await smtp.execute_command(command, timeout=command_seconds)
         except (SMTPServerDisconnected, SMTPTimeoutError, SMTPResponseException) as error:
-            if is_reused and stage is Stage.SENDER and isinstance(error, SMTPServerDisconnected):
+            if may_have_expired and isinstance(error, SMTPServerDisconnected):
                 raise ConnectionExpired from error
             return Temporary(None, f"no usable answer to {stage.value}")
-        if is_reused and stage is Stage.SENDER and reply.code == 421:
+        if may_have_expired and reply.code == 421:  # The server is closing the connection.
             raise ConnectionExpired
-        if not _accepts(stage, reply.code):
+        if not _can_continue(stage, reply.code):
             return _result_after_login(stage, reply.code, reply.message)
     await before_final()
-    return await _content(smtp, mail.content, final_seconds)
+    return await _send_content(smtp, mail.content, final_seconds)
 
 
-async def _content(smtp: SMTP, content: bytes, final_seconds: float) -> Sent:
+async def _send_content(smtp: SMTP, content: bytes, final_seconds: float) -> Sent:
     protocol = smtp.protocol
     if protocol is None or not protocol.is_connected:
         return Temporary(None, "the connection was lost before the content went out")
-    protocol.write(content.replace(b"\r\n.", b"\r\n..") + b".\r\n")  # RFC 5321 §4.5.2
+    protocol.write(
+        content.replace(b"\r\n.", b"\r\n..") + b".\r\n"
+    )  # Dot stuffing and the end marker (RFC 5321 §4.5.2).
     try:
         reply = await protocol.read_response(timeout=final_seconds)
     except SMTPTimeoutError:

@@ -1,7 +1,8 @@
-"""Translate the facts of e-mails that an earlier release left in the outbox.
+"""Upgrade the template variables of emails that an earlier release left in the outbox.
 
-Stored facts are a format that every later release must read. A new fact is optional in ``notice.toml``, and if it follows from
-the old facts, it is derived here. A fact that no template shows any more is dropped here.
+A notice is a type of email, and its facts are its template variables. Stored facts are a format that every later release must
+read. A new fact is optional in ``notice.toml``, and if it follows from the old facts, it is derived here. A fact that no template
+shows any more is dropped here.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from messages.earlier_digest import fields_of_row
 
 Facts = Mapping[str, Any]
 
-_RETIRED: Mapping[str, tuple[str, ...]] = {
+_REMOVED_VARIABLES: Mapping[str, tuple[str, ...]] = {
     "account.deactivated": ("until",),
     "account.email_change_confirm": ("name",),
     "account.reinstated": ("until",),
@@ -26,55 +27,67 @@ _RETIRED: Mapping[str, tuple[str, ...]] = {
 
 
 def in_present_form(notice: str, facts: Facts) -> Facts:
-    """Return the facts as the notice declares them today. Facts of today stay as they are."""
+    """Return the facts in the form that the notice declares today. Facts that already have this form are unchanged."""
     if notice == "administrators.digest" and isinstance(facts.get("sections"), list | tuple):
-        facts = {**facts, "sections": [_with_ids(section) for section in facts["sections"]]}
-    if notice in _DERIVED:
-        added, derive = _DERIVED[notice]
-        if facts.keys().isdisjoint(added):
+        facts = {**facts, "sections": [_add_row_ids(section) for section in facts["sections"]]}
+    if notice in _DERIVED_VARIABLES:
+        new_variables, derive = _DERIVED_VARIABLES[notice]
+        if facts.keys().isdisjoint(new_variables):
             facts = {**derive(facts), **facts}
-    return {name: value for name, value in facts.items() if name not in _RETIRED.get(notice, ())}
+    return {name: value for name, value in facts.items() if name not in _REMOVED_VARIABLES.get(notice, ())}
 
 
-def _with_ids(section: object) -> object:
-    """Return a section of the digest with the ids of its rows. A wrong shape stays, for the check of the facts to name it."""
+def _add_row_ids(section: object) -> object:
+    """Add ``ids`` to a section of the daily digest. An invalid section is unchanged, so that validation reports it later."""
     if not isinstance(section, Mapping) or "ids" in section or not isinstance(section.get("rows"), list | tuple):
         return section
+    # Earlier releases stored each row only as a sentence. Parse it to get the item's ID and the user whom it names.
     rows = [fields_of_row(str(row)) for row in section["rows"]]
     return {**section, "ids": [[row["reference"], row["by"]] for row in rows]}
 
 
-def _renewal_page(facts: Facts) -> Facts:
+def _derive_renewal_page(facts: Facts) -> Facts:
     credential = str(facts.get("credential"))
-    kind = "dea" if "DEA" in credential else "license" if "license" in credential else "csp"
+    if "DEA" in credential:
+        kind = "dea"
+    elif "license" in credential:
+        kind = "license"
+    else:
+        kind = "csp"  # The state's controlled substance practitioner registration.
     return {"renewal_page": f"renew_{kind}"}
 
 
-def _files_with_errors(facts: Facts) -> Facts:
-    """Return the one file of which the reminder spoke. It did not repeat the faults of the status report."""
+def _derive_files_with_errors(facts: Facts) -> Facts:
+    """Return the single file that an old reminder was about. Such a reminder did not list the validation errors (``faults``)."""
     if "transaction" not in facts:
         return {}
     file = {name: facts.get(name) for name in ("pharmacy", "errors", "reported_on", "last_on")}
-    return {"files": [file | {"file": facts.get("file_name") or f"file {facts['transaction']}"}], "faults": []}
+    file["file"] = facts.get("file_name") or f"file {facts['transaction']}"
+    return {"files": [file], "faults": []}
 
 
-def _outcome_of_file(facts: Facts) -> Facts:
-    """Return the status and its sentence. An error without a record in error is about a zero report."""
-    total = sum(counts["total"] for counts in facts.get("in_all", ()))
-    in_error = sum(counts["with_errors"] for counts in facts.get("in_all", ()))
-    if in_error:
-        status, text = status_of(total, in_error), f"We could not store {in_error} of {total} records."
-    elif any(fault["severity"] != "warning" for fault in facts.get("faults", ())):
-        status, text = status_of(total + 1, 1), "Please correct the points below."
+def _derive_file_outcome(facts: Facts) -> Facts:
+    """Derive the status of a submitted file, and the sentence about it, from its record counts and validation errors."""
+    record_counts = facts.get("in_all", ())
+    total = sum(counts["total"] for counts in record_counts)
+    rejected = sum(counts["with_errors"] for counts in record_counts)
+    if rejected:
+        status = status_of(total, rejected)
+        text = f"We could not store {rejected} of {total} records."
+    elif any(error["severity"] != "warning" for error in facts.get("faults", ())):
+        # No record was rejected, so the error is in a zero report ("nothing dispensed"). It counts as one rejected record.
+        status = status_of(total + 1, 1)
+        text = "Please correct the points below."
     else:
-        status, text = "accepted", "We accepted your file."
+        status = "accepted"
+        text = "We accepted your file."
     return {"status": status, "text": text, "zero_reports": []}
 
 
-_DERIVED: Mapping[str, tuple[tuple[str, ...], Callable[[Facts], Facts]]] = {
-    "credential.expiring": (("renewal_page",), _renewal_page),
-    "credential.lapsed": (("renewal_page",), _renewal_page),
-    "submission.error_reminder": (("files", "faults"), _files_with_errors),
-    "submission.status_report": (("status", "text", "zero_reports"), _outcome_of_file),
+_DERIVED_VARIABLES: Mapping[str, tuple[tuple[str, ...], Callable[[Facts], Facts]]] = {
+    "credential.expiring": (("renewal_page",), _derive_renewal_page),
+    "credential.lapsed": (("renewal_page",), _derive_renewal_page),
+    "submission.error_reminder": (("files", "faults"), _derive_files_with_errors),
+    "submission.status_report": (("status", "text", "zero_reports"), _derive_file_outcome),
 }
 """For each notice the facts that the earlier form lacks, and the function that derives them."""

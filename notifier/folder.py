@@ -1,4 +1,4 @@
-"""Write e-mails into a folder, one ``.eml`` file each. This is for sites without a mail server, and for tests."""
+"""Write emails into a folder, one ``.eml`` file each. This is for sites without a mail server, and for tests."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from notifier.transport import Accepted, BeforeFinal, Sent, ServerMisconfigured,
 
 
 class FolderTransport:
-    """Accepts every e-mail. The same e-mail sent twice is one file.
+    """Accepts every email. The same email sent twice is one file.
 
-    A file gets its name when it is complete. The e-mail counts as sent when the disk has the file and its name.
+    A file gets its final name only when it is complete. The email counts as sent once the file and its name are on disk.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -32,9 +32,10 @@ class FolderTransport:
         return None
 
     async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
-        """Write the e-mail into the folder. Return Temporary if that is impossible. See ``Transport.send``."""
+        """Write the email into the folder. Return Temporary if that is impossible. See ``Transport.send``."""
         await before_final()
-        name = f"{mail.message_id.strip('<>').partition('@')[0]}.eml"
+        local_id, _, _ = mail.message_id.strip("<>").partition("@")
+        name = f"{local_id}.eml"
         try:
             await asyncio.to_thread(self._write, name, mail.content)
         except OSError as error:
@@ -44,26 +45,28 @@ class FolderTransport:
     async def probe(self) -> Temporary | ServerMisconfigured | None:
         """Return None if the folder can be written."""
         try:
-            self._make()
+            self._create_folder()
         except OSError as error:
             return ServerMisconfigured(f"the mail folder cannot be made: {error.strerror}")
         return None if os.access(self._folder, os.W_OK) else ServerMisconfigured("the mail folder cannot be written")
 
-    def _make(self) -> None:
-        """Make the folder. Only its owner can read it, because e-mails contain names and links."""
+    def _create_folder(self) -> None:
+        """Make the folder. Only its owner can read it, because emails contain names and links."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
 
     def _write(self, name: str, content: bytes) -> None:
-        self._make()
+        self._create_folder()
         write_whole(self._folder / name, content, suffix=".part")
 
 
 @dataclass(frozen=True, slots=True)
 class StoredMail:
-    """An e-mail in the folder. ``id`` is the name of its file without the ending."""
+    """An email in the folder."""
 
     id: str
+    """The name of its file without the extension."""
     notice: str
+    """The name of its template, such as ``registration.received``."""
     date: str
     to: str
     subject: str
@@ -71,7 +74,7 @@ class StoredMail:
 
 
 def read_folder(folder: Path) -> list[StoredMail]:
-    """Return the e-mails in the folder, oldest first. Without a folder there are none."""
+    """Return the emails in the folder, oldest first. Without a folder there are none."""
     parsed = [_read(file) for file in folder.glob("*.eml")] if folder.is_dir() else []
     return sorted(parsed, key=lambda mail: (parsedate_to_datetime(mail.date), mail.id))
 

@@ -1,7 +1,9 @@
-"""Read the e-mails in a file, and remove some of them. The file has one e-mail, or is an mbox (RFC 4155).
+"""Read the emails in a file, and remove some of them. The file has one email, or is an mbox (RFC 4155).
 
-The standard library's ``mailbox`` replaces an mbox with a new file. That needs the right to write to /var/mail, and loses the
-e-mail of a server that has the old file open and waits for the lock. So this module changes the file in place.
+The standard library's ``mailbox`` replaces an mbox with a new file. That needs permission to write to /var/mail, and loses the
+email of a server that has the old file open and is waiting for the lock. So this module changes the file in place.
+
+In an mbox, each email begins with a separator line, ``From sender date``. A span is a range of byte offsets in the file.
 """
 
 from __future__ import annotations
@@ -31,98 +33,108 @@ _STALE_LOCK_SECONDS = 500
 
 @dataclass(frozen=True, slots=True)
 class StoredMail:
-    """The first ``BYTES_READ`` bytes of an e-mail, and where all its bytes are in the file."""
+    """The first ``BYTES_READ`` bytes of an email, and where all its bytes are in the file."""
 
     beginning: bytes
     span: range
 
 
 class Mailbox:
-    """The e-mails in an open file or a pipe."""
+    """The emails in an open file or a pipe."""
 
     def __init__(self, stream: IO[bytes]) -> None:
         self._stream = stream
         self.is_mbox = False
 
     def mails(self) -> Iterator[StoredMail]:
-        """Yield every e-mail, up to the end of the file. A "From " line begins one only if a header follows it."""
-        start = offset = 0
-        beginning, envelope, is_line_start = bytearray(), b"", True
+        """Yield every email, up to the end of the file. A "From " line begins a new email only if a header follows it."""
+        mail_start = 0
+        offset = 0
+        beginning = bytearray()  # The first bytes of the current email.
+        separator = b""  # The previous line, if it looked like an mbox separator.
+        is_line_start = True  # False while a very long line is being read in pieces.
         for line in iter(partial(self._stream.readline, BYTES_READ), b""):
-            if envelope and _HEADER.match(line):
-                end = offset - len(envelope)
-                yield StoredMail(bytes(beginning.removesuffix(envelope)[:BYTES_READ]), range(start, end))
-                start, beginning = end, bytearray(envelope)
-            envelope = line if self.is_mbox and is_line_start and line.startswith(b"From ") else b""
-            if not beginning:
+            if separator and _HEADER.match(line):
+                # The previous line began a new email, so move it from the current email to the next.
+                mail_end = offset - len(separator)
+                yield StoredMail(bytes(beginning.removesuffix(separator)[:BYTES_READ]), range(mail_start, mail_end))
+                mail_start = mail_end
+                beginning = bytearray(separator)
+            may_be_separator = self.is_mbox and is_line_start and line.startswith(b"From ")
+            separator = line if may_be_separator else b""
+            if not beginning:  # The first line that is not blank decides whether the file is an mbox.
                 beginning += line.removeprefix(BOM_UTF8).lstrip()
                 self.is_mbox = beginning.startswith(b"From ")
             elif len(beginning) < BYTES_READ:
                 beginning += line
-            offset, is_line_start = offset + len(line), line.endswith(b"\n")
+            offset += len(line)
+            is_line_start = line.endswith(b"\n")
         if beginning:
-            yield StoredMail(bytes(beginning[:BYTES_READ]), range(start, offset))
+            yield StoredMail(bytes(beginning[:BYTES_READ]), range(mail_start, offset))
 
     def remove(self, spans: Sequence[range], file: Path) -> None:
-        """Remove these e-mails, given in their order. All other bytes stay, also those that were added after reading."""
-        opened = os.fstat(self._stream.fileno())
-        if not stat.S_ISREG(opened.st_mode):
+        """Remove these emails, given in their order. All other bytes stay, also those that were added after reading."""
+        file_status = os.fstat(self._stream.fileno())
+        if not stat.S_ISREG(file_status.st_mode):
             return
-        starts, stops = [0, *(span.stop for span in spans)], [*(span.start for span in spans), opened.st_size]
+        # Keep the gaps before, between and after the removed spans.
+        starts = [0, *(span.stop for span in spans)]
+        stops = [*(span.start for span in spans), file_status.st_size]
         kept = [range(start, stop) for start, stop in zip(starts, stops, strict=True) if start < stop]
-        if self.is_mbox and not _is_one_mail(file):
-            self._keep_only(kept, opened.st_size)
+        if self.is_mbox and not _is_single_email_file(file):
+            self._keep_only(kept, file_status.st_size)
         elif not kept:
             with suppress(FileNotFoundError):
-                if os.path.samestat(opened, file.stat()):
+                if os.path.samestat(file_status, file.stat()):
                     file.unlink()
 
     def _keep_only(self, kept: Sequence[range], size: int) -> None:
-        """Copy the e-mails to the end, and from there to the beginning. So a crash always leaves a whole copy of each."""
-        descriptor, length = self._stream.fileno(), sum(map(len, kept))
+        """Copy the kept emails to the end, and from there to the beginning, so that a crash leaves a whole copy of each."""
+        descriptor = self._stream.fileno()
+        length = sum(len(span) for span in kept)
         try:
-            _copy(descriptor, kept, to=size)
+            _copy_spans(descriptor, kept, to=size)
         except OSError:  # the disk is full
             os.ftruncate(descriptor, size)
             raise
-        _copy(descriptor, [range(size, size + length)], to=0)
+        _copy_spans(descriptor, [range(size, size + length)], to=0)
         os.ftruncate(descriptor, length)
 
 
 @contextmanager
 def open_mailbox(file: Path, *, to_change: bool) -> Iterator[Mailbox]:
-    """Open a file of e-mails. To change an mbox, hold the locks of mail servers: ``fcntl`` and a lock file.
+    """Open a file of emails. To change an mbox, hold the locks of mail servers: ``fcntl`` and a lock file.
 
     Raises:
         OSError: it cannot be opened.
         Transient: another program keeps it locked.
     """
     with ExitStack() as stack:
-        is_locked = to_change and _may_be_mbox(file)
-        stream = stack.enter_context(file.open("r+b" if is_locked else "rb"))
+        needs_lock = to_change and _may_be_mbox(file)
+        stream = stack.enter_context(file.open("r+b" if needs_lock else "rb"))
         gives_up_at = time.monotonic() + _LOCK_WAIT_SECONDS
-        while is_locked and not _lock(file, stream, stack):
+        while needs_lock and not _try_lock(file, stream, stack):
             if time.monotonic() >= gives_up_at:
                 raise Transient(f"{file} is locked by another program. It was not read.")
             time.sleep(0.05)
         yield Mailbox(stream)
 
 
-def _is_one_mail(file: Path) -> bool:
+def _is_single_email_file(file: Path) -> bool:
     """Return whether no server appends to this file, even if it begins like an mbox."""
     return file.suffix.lower() == ".eml" or file.parent.name in ("cur", "new")
 
 
 def _may_be_mbox(file: Path) -> bool:
-    if _is_one_mail(file) or not file.is_file():
+    if _is_single_email_file(file) or not file.is_file():
         return False
     with file.open("rb") as stream:
-        first = stream.read(BYTES_READ).removeprefix(BOM_UTF8).lstrip()[:5]
-    return b"From ".startswith(first)  # an empty one may get its first e-mail at any moment
+        first_bytes = stream.read(BYTES_READ).removeprefix(BOM_UTF8).lstrip()[:5]
+    return b"From ".startswith(first_bytes)  # an empty one may get its first email at any moment
 
 
-def _lock(file: Path, stream: IO[bytes], stack: ExitStack) -> bool:
-    """Take both locks until the stack ends, or neither: servers take them in different orders."""
+def _try_lock(file: Path, stream: IO[bytes], stack: ExitStack) -> bool:
+    """Take both locks until the stack ends, or neither. Holding one could deadlock, because servers differ in their order."""
     try:
         fcntl.lockf(stream, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except (BlockingIOError, PermissionError):
@@ -142,11 +154,13 @@ def _lock(file: Path, stream: IO[bytes], stack: ExitStack) -> bool:
     return True
 
 
-def _copy(descriptor: int, spans: Sequence[range], *, to: int) -> None:
+def _copy_spans(descriptor: int, spans: Sequence[range], *, to: int) -> None:
+    """Copy spans of a file, one after the other, to the offset ``to`` of the same file, and flush it to disk."""
     for span in spans:
         for start in span[::BYTES_READ]:
             chunk = os.pread(descriptor, min(BYTES_READ, span.stop - start), start)
             while chunk:
                 written = os.pwrite(descriptor, chunk, to)
-                chunk, to = chunk[written:], to + written
+                chunk = chunk[written:]
+                to += written
     os.fsync(descriptor)

@@ -1,6 +1,6 @@
-"""Write the content of an e-mail: text and HTML, then attachments.
+"""Write the MIME content of an email: plain text and HTML, followed by attachments. Also wrap text and shorten subjects.
 
-``EmailMessage`` of the standard library needs a millisecond for each e-mail. This code is many times faster, because it knows
+``EmailMessage`` of the standard library needs a millisecond for each email. This code is many times faster, because it knows
 only this one structure. Sources: RFC 5322, RFC 2045 to 2047, RFC 2183.
 """
 
@@ -14,10 +14,10 @@ from dataclasses import dataclass
 
 LINE_OCTETS_MAX = 998  # RFC 5322 §2.1.1
 _ENCODED_WORD = re.compile(rb".{1,39}(?![\x80-\xbf])", re.DOTALL)
-"""Whole letters of UTF-8. In base64, with "=?utf-8?b?…?=" and "Subject: ", the line stays under 76."""
+"""Up to 39 bytes that end on a UTF-8 character boundary. In base64, with "Subject: =?utf-8?b?…?=", the line stays under 76."""
 
 _MEDIA_TYPE = re.compile(r"[a-z]+/[a-z0-9.+-]+")
-_FILE_NAME_UNFIT = re.compile(r"[^A-Za-z0-9._-]+")
+_UNSAFE_FILE_NAME_CHARS = re.compile(r"[^A-Za-z0-9._-]+")
 _ATEXT_PHRASE = re.compile(r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~ -]+")
 
 
@@ -59,11 +59,11 @@ def named_mailbox(name: str, address: str) -> str:
 
 
 def body(text: str, html: str, attachments: tuple[Attachment, ...], *, seed: str) -> str:
-    """Return what follows the headers of the e-mail. The same arguments always give the same text.
+    """Return what follows the headers of the email. The same arguments always give the same text.
 
     The boundary between the parts is a hash of the parts, so no text can contain it.
     """
-    # HTML can write every letter in ASCII. So one "·" does not cause an encoding that makes the whole page larger.
+    # Character references keep the HTML in ASCII. Otherwise a single "·" would force an encoding that enlarges the whole page.
     page = html.encode("ascii", "xmlcharrefreplace").decode()
     parts = (_text_part("plain", text), _text_part("html", page))
     alternative = _multipart("alternative", parts, seed)
@@ -84,15 +84,17 @@ def _text_part(subtype: str, text: str) -> str:
     lines = text.rstrip("\n").split("\n")
     content = "\r\n".join(lines) + "\r\n"
     if content.isascii() and max(map(len, lines)) <= LINE_OCTETS_MAX:
-        charset, encoding = "us-ascii", "7bit"
+        charset = "us-ascii"
+        encoding = "7bit"
     else:
-        charset, encoding = "utf-8", "quoted-printable"
+        charset = "utf-8"
+        encoding = "quoted-printable"
         content = binascii.b2a_qp(content.encode(), quotetabs=False, istext=True).decode("ascii")
     return _part(f"text/{subtype}; charset={charset}", encoding, content)
 
 
 def _file_part(attachment: Attachment) -> str:
-    name = _FILE_NAME_UNFIT.sub("_", attachment.name).strip("._")[:80] or "attachment"
+    name = _UNSAFE_FILE_NAME_CHARS.sub("_", attachment.name).strip("._")[:80] or "attachment"
     encoded = base64.encodebytes(attachment.text.encode("utf-8", "replace")).decode("ascii")
     media_type = f'{attachment.media_type}; charset=utf-8\r\nContent-Disposition: attachment; filename="{name}"'
     return _part(media_type, "base64", encoded.replace("\n", "\r\n"))
@@ -115,8 +117,10 @@ def shortened(subject: str) -> str:
     if len(subject) <= SUBJECT_CHARS_MAX:
         return subject
     cut = subject[: SUBJECT_CHARS_MAX - 3]
-    whole = cut.rsplit(" ", 1)[0]
-    return (whole if len(cut) - len(whole) <= _WORD_CHARS_DROPPED_MAX else cut).rstrip(" ,;:") + "..."
+    whole_words = cut.rsplit(" ", 1)[0]
+    if len(cut) - len(whole_words) <= _WORD_CHARS_DROPPED_MAX:
+        cut = whole_words
+    return cut.rstrip(" ,;:") + "..."
 
 
 def wrapped(text: str) -> str:
@@ -127,21 +131,23 @@ def wrapped(text: str) -> str:
         if len(line) <= TEXT_COLUMNS:
             lines.append(line)
         else:
-            lines.extend(_broken(line))
+            lines.extend(_wrap_line(line))
     return _BLANK_PARAGRAPHS.sub("\n\n", "\n".join(lines)).strip("\n") + "\n"
 
 
-def _broken(line: str) -> list[str]:
+def _wrap_line(line: str) -> list[str]:
+    """Wrap one line at spaces. Continuation lines are indented to align with the text after an indent or a bullet."""
     indent = _INDENT.match(line)
-    hang = " " * (indent.end() if indent else 0)
-    room = TEXT_COLUMNS - len(hang)
+    prefix = indent[0] if indent else ""
+    width = TEXT_COLUMNS - len(prefix)
     rows: list[str] = []
     row = ""
-    for word in line[len(hang) :].split(" "):
-        if row and len(row) + 1 + len(word) > room:
+    for word in line[len(prefix) :].split(" "):
+        if row and len(row) + 1 + len(word) > width:
             rows.append(row)
             row = word
         else:
             row = f"{row} {word}" if row else word
     rows.append(row)
-    return [line[: len(hang)] + rows[0], *(hang + row for row in rows[1:])]
+    hanging_indent = " " * len(prefix)
+    return [prefix + rows[0], *(hanging_indent + row for row in rows[1:])]

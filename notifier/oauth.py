@@ -1,6 +1,7 @@
 """Get access tokens for the mail server with OAuth 2 client credentials (RFC 6749 §4.4).
 
-``http.client`` follows no redirects and ignores proxy variables. So the secret goes only to the named host.
+``http.client`` follows no redirects and ignores proxy variables, so the secret goes only to the configured host. A failure is
+either ``Temporary``, so that the email is retried, or ``ServerMisconfigured``, which an operator must fix.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ from pydantic import BaseModel, Field, ValidationError
 from messages.tls import client_context, why_untrusted
 from notifier.transport import ServerMisconfigured, Temporary
 
-_ANSWER_BYTES_MAX = 64 * 1024
-_USED_SHARE = 0.8
-"""A token is used for this share of its life."""
-_FAILURE_SECONDS = 5.0
-"""For so long a failure is also the answer to others who need a token."""
+_RESPONSE_BYTES_MAX = 64 * 1024
+_USABLE_SHARE_OF_LIFETIME = 0.8
+"""A token is renewed after this share of its lifetime."""
+_FAILURE_CACHE_SECONDS = 5.0
+"""For this long, others who need a token get the same failure without another request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,14 +39,14 @@ class OAuthClient:
 
 
 class NoToken(Exception):
-    """The token server gave no token. ``result`` is what that means for an e-mail."""
+    """The token server gave no token. ``result`` is what that means for an email."""
 
     def __init__(self, result: Temporary | ServerMisconfigured) -> None:
         super().__init__(result)
         self.result = result
 
 
-class _Granted(BaseModel):
+class _TokenResponse(BaseModel):
     access_token: str = Field(pattern=r"^[!-~]+$")
     expires_in: float = 300.0
 
@@ -54,34 +55,38 @@ class Tokens:
     """Keeps one token for all connections, until it is about to expire or the mail server refuses it."""
 
     def __init__(self, client: OAuthClient, context: ssl.SSLContext | None, timeout_seconds: float) -> None:
-        self._client, self._context, self._timeout_seconds = client, context, timeout_seconds
-        self._asking = asyncio.Lock()
-        self._answer: str | Temporary | ServerMisconfigured = ""
-        self._until_seconds = 0.0
+        self._client = client
+        self._context = context
+        self._timeout_seconds = timeout_seconds
+        self._lock = asyncio.Lock()
+        self._cached: str | Temporary | ServerMisconfigured = ""
+        self._cached_until = 0.0
 
     async def get(self) -> str:
         """Return a token.
 
         Raises:
-            NoToken: the token server is away, or refuses us.
+            NoToken: the token server is unavailable, or rejects us.
         """
-        async with self._asking:
-            if time.monotonic() >= self._until_seconds:
-                found = await asyncio.to_thread(self._ask)
-                if isinstance(found, _Granted):
-                    self._answer, seconds = found.access_token, found.expires_in * _USED_SHARE
+        async with self._lock:
+            if time.monotonic() >= self._cached_until:
+                result = await asyncio.to_thread(self._request_token)
+                if isinstance(result, _TokenResponse):
+                    self._cached = result.access_token
+                    seconds = result.expires_in * _USABLE_SHARE_OF_LIFETIME
                 else:
-                    self._answer, seconds = found, _FAILURE_SECONDS
-                self._until_seconds = time.monotonic() + seconds
-            if not isinstance(self._answer, str):
-                raise NoToken(self._answer)
-            return self._answer
+                    self._cached = result
+                    seconds = _FAILURE_CACHE_SECONDS
+                self._cached_until = time.monotonic() + seconds
+            if not isinstance(self._cached, str):
+                raise NoToken(self._cached)
+            return self._cached
 
     def forget(self) -> None:
-        """Ask for a new token next time."""
-        self._until_seconds = 0.0
+        """Drop the cached token, so that a new one is requested next time."""
+        self._cached_until = 0.0
 
-    def _ask(self) -> _Granted | Temporary | ServerMisconfigured:
+    def _request_token(self) -> _TokenResponse | Temporary | ServerMisconfigured:
         try:
             status, body = self._post()
         except ssl.SSLCertVerificationError as error:
@@ -93,12 +98,14 @@ class Tokens:
         if status != 200:
             return ServerMisconfigured(f"the token server answers {status}{_error_code(body)}")
         try:
-            return _Granted.model_validate_json(body)
+            return _TokenResponse.model_validate_json(body)
         except ValidationError:
             return ServerMisconfigured("the token server's answer has no access token")
 
     def _post(self) -> tuple[int, bytes]:
-        client, url = self._client, urlsplit(self._client.token_url)
+        """Send the token request, and return the response's status and body."""
+        client = self._client
+        url = urlsplit(client.token_url)
         form = {
             "grant_type": "client_credentials",
             "client_id": client.client_id,
@@ -106,23 +113,24 @@ class Tokens:
         }
         if client.scope:
             form["scope"] = client.scope
-        connection = (
-            http.client.HTTPSConnection(
-                url.netloc, timeout=self._timeout_seconds, context=self._context or client_context()
-            )
-            if url.scheme == "https"
-            else http.client.HTTPConnection(url.netloc, timeout=self._timeout_seconds)
-        )
+        connection: http.client.HTTPConnection
+        if url.scheme == "https":
+            ssl_context = self._context or client_context()
+            connection = http.client.HTTPSConnection(url.netloc, timeout=self._timeout_seconds, context=ssl_context)
+        else:
+            connection = http.client.HTTPConnection(url.netloc, timeout=self._timeout_seconds)
+        path_and_query = urlunsplit(("", "", url.path or "/", url.query, ""))
         with closing(connection):
             headers = {"Content-Type": "application/x-www-form-urlencoded", "Accept": "application/json"}
-            connection.request("POST", urlunsplit(("", "", url.path or "/", url.query, "")), urlencode(form), headers)
-            with connection.getresponse() as answer:
-                return answer.status, answer.read(_ANSWER_BYTES_MAX)
+            connection.request("POST", path_and_query, urlencode(form), headers)
+            with connection.getresponse() as response:
+                return response.status, response.read(_RESPONSE_BYTES_MAX)
 
 
 def _error_code(body: bytes) -> str:
     """Return the code of a refusal (RFC 6749 §5.2). Its description is left out, because it may repeat what we sent."""
     with suppress(ValueError, LookupError, TypeError, RecursionError):
-        if re.fullmatch("[a-z_]{1,40}", code := json.loads(body)["error"]):
+        code = json.loads(body)["error"]
+        if re.fullmatch("[a-z_]{1,40}", code):
             return f" {code}"
     return ""

@@ -1,4 +1,4 @@
-"""The web pages that buttons in e-mails open. Most are on the portal. Credentials are renewed at other offices."""
+"""The web pages that buttons in emails open. Most are on the portal. Professional credentials are renewed at other agencies."""
 
 from __future__ import annotations
 
@@ -9,63 +9,67 @@ from urllib.parse import quote
 
 from messages.errors import Misconfigured
 
-PAGES: Mapping[str, str] = MappingProxyType({
-    "register": "/register",
-    "registration": "/registrations/{reference}",
-    "documents": "/registrations/{reference}/documents",
-    "question": "/registrations/{reference}/question",
-    "supervisors": "/registrations/{reference}/supervisors",
-    "delegate_request": "/delegates/requests/{reference}",
-    "delegates": "/delegates",
-    "sign_in": "/sign-in",
-    "account": "/account",
-    "password": "/account/password",
-    "forgot_password": "/forgot-password",
-    "terms": "/terms/{version}",
-    "reviews": "/reviews",
-    "alerts": "/alerts",
-    "new_report": "/reports/new",
-    "how_to_report": "/reports/how",
-    "new_fill": "/reports/fill",
-    "ticket": "/tickets/{number}",
-    "admin_ticket": "/admin/tickets/{number}",
-    "admin_registration": "/admin/registrations/{reference}",
-    "admin_conduct": "/admin/conduct/{reference}",
-    "admin_account": "/admin/accounts/{reference}",
-    "admin_change": "/admin/changes/{reference}",
-    "admin_requests": "/admin/requests",
-    "admin_pharmacy": "/admin/pharmacies/{reference}",
-    "admin_file": "/admin/pharmacies/files/{reference}",
-    "admin_sender": "/admin/pharmacies/senders/{reference}",
-    "admin_patients": "/admin/patients",
-    "admin_proposal": "/admin/patients/{number}",
-    "admin_today": "/admin/today",
-    "to_do": "/to-do",
-    "request": "/requests/{reference}",
-    "verify": "/verify/{id}",
-    "reset": "/reset/{id}",
-    "confirm_address": "/confirm-address/{id}",
-    "enter": "/enter/{id}",
-    "renew_csp": "https://www.elicense.ct.gov/",
-    "renew_license": "https://www.elicense.ct.gov/",
-    "renew_dea": "https://www.deadiversion.usdoj.gov/",
-})  # fmt: skip
+PAGES: Mapping[str, str] = MappingProxyType(
+    {
+        "register": "/register",
+        "registration": "/registrations/{reference}",
+        "documents": "/registrations/{reference}/documents",
+        "question": "/registrations/{reference}/question",
+        "supervisors": "/registrations/{reference}/supervisors",
+        "delegate_request": "/delegates/requests/{reference}",
+        "delegates": "/delegates",
+        "sign_in": "/sign-in",
+        "account": "/account",
+        "password": "/account/password",
+        "forgot_password": "/forgot-password",
+        "terms": "/terms/{version}",
+        "reviews": "/reviews",
+        "alerts": "/alerts",
+        "new_report": "/reports/new",
+        "how_to_report": "/reports/how",
+        "new_fill": "/reports/fill",
+        "ticket": "/tickets/{number}",
+        "admin_ticket": "/admin/tickets/{number}",
+        "admin_registration": "/admin/registrations/{reference}",
+        "admin_conduct": "/admin/conduct/{reference}",
+        "admin_account": "/admin/accounts/{reference}",
+        "admin_change": "/admin/changes/{reference}",
+        "admin_requests": "/admin/requests",
+        "admin_pharmacy": "/admin/pharmacies/{reference}",
+        "admin_file": "/admin/pharmacies/files/{reference}",
+        "admin_sender": "/admin/pharmacies/senders/{reference}",
+        "admin_patients": "/admin/patients",
+        "admin_proposal": "/admin/patients/{number}",
+        "admin_today": "/admin/today",
+        "to_do": "/to-do",
+        "request": "/requests/{reference}",
+        "verify": "/verify/{id}",
+        "reset": "/reset/{id}",
+        "confirm_address": "/confirm-address/{id}",
+        "enter": "/enter/{id}",
+        "renew_csp": "https://www.elicense.ct.gov/",
+        "renew_license": "https://www.elicense.ct.gov/",
+        "renew_dea": "https://www.deadiversion.usdoj.gov/",
+    }
+)
 """The path of each page on the portal, or its whole address. The setting ``PMP_PORTAL_PAGES`` changes them."""
 
-SECRET_PAGES: Mapping[str, str] = MappingProxyType({
-    "verify": "registration.email_verified",
-    "reset": "account.password_reset",
-    "confirm_address": "account.email_change_confirmed",
-    "enter": "session.link_opened",
-})  # fmt: skip
-"""The pages whose links end in ``#`` and a secret, each with the kind that takes the id and the secret."""
+SECRET_PAGES: Mapping[str, str] = MappingProxyType(
+    {
+        "verify": "registration.email_verified",
+        "reset": "account.password_reset",
+        "confirm_address": "account.email_change_confirmed",
+        "enter": "session.link_opened",
+    }
+)
+"""The pages whose links end in ``#`` and a secret, each with the message type that the page sends the ID and the secret in."""
 
 _ADDRESS = re.compile(r"(?:/(?!/)|https://)[\x21-\x7e]*")
-_ID = re.compile(r"\{(\w*)\}")
+_PLACEHOLDER = re.compile(r"\{(\w*)\}")
 
 
 def pages(portal_url: str, own: Mapping[str, str]) -> Callable[..., str]:
-    """Return the function ``page`` for templates. It returns the whole address of a page.
+    """Return the template function ``page``, which builds the full URL of a page. The second argument has the site's overrides.
 
     Raises:
         Misconfigured: the site names a page that does not exist, or an address that cannot be one.
@@ -73,24 +77,25 @@ def pages(portal_url: str, own: Mapping[str, str]) -> Callable[..., str]:
     for name, address in own.items():
         if name not in PAGES:
             raise Misconfigured(f"portal_pages: there is no page {name[:60]!r}; the pages are {', '.join(PAGES)}")
-        if not _ADDRESS.fullmatch(address) or set(_ID.findall(address)) - set(_ID.findall(PAGES[name])):
+        unknown_placeholders = set(_PLACEHOLDER.findall(address)) - set(_PLACEHOLDER.findall(PAGES[name]))
+        if not _ADDRESS.fullmatch(address) or unknown_placeholders:
             raise Misconfigured(f"portal_pages: {name} must be a path like {PAGES[name]}, or an https address")
         if name in SECRET_PAGES and ("{id}" not in address or "#" in address):
             raise Misconfigured(f"portal_pages: {name} needs {{id}} and must have no #, because the secret follows it")
     addresses = {**PAGES, **own}
 
     def page(name: str, **ids: str) -> str:
-        address = _ID.sub(lambda found: quote(ids[found[1]], safe=""), addresses[name])
+        address = _PLACEHOLDER.sub(lambda match: quote(ids[match[1]], safe=""), addresses[name])
         return portal_url.rstrip("/") + address if address.startswith("/") else address
 
     return page
 
 
 def moved(link: str, portal_url: str, own: Mapping[str, str]) -> str:
-    """Return a link with a secret as the site's own page has it. Handlers and the outbox know only the default paths."""
+    """Rewrite a link with a secret to the site's override of its page. Handlers and the outbox know only the default paths."""
     for name in SECRET_PAGES.keys() & own.keys():
-        beginning = portal_url.rstrip("/") + PAGES[name].removesuffix("{id}")
-        if link.startswith(beginning):
-            link_id, mark, secret = link.removeprefix(beginning).partition("#")
-            return pages(portal_url, own)(name, id=link_id) + mark + secret
+        default_prefix = portal_url.rstrip("/") + PAGES[name].removesuffix("{id}")
+        if link.startswith(default_prefix):
+            link_id, separator, secret = link.removeprefix(default_prefix).partition("#")
+            return pages(portal_url, own)(name, id=link_id) + separator + secret
     return link

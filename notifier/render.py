@@ -1,4 +1,7 @@
-"""Turn a notice into the bytes of an e-mail. Every attempt to send it gives the same bytes."""
+"""Render a notice as the bytes of an email. Every attempt to send it produces the same bytes.
+
+A notice is a notification from the outbox: the name of a template, a recipient, and its facts, which are the template variables.
+"""
 
 from __future__ import annotations
 
@@ -24,22 +27,29 @@ from notifier.template_variables import check_facts, one_line, tables_of, withou
 
 _BLANK_LINES = re.compile(r"\n\s*\n+")
 _BUTTON = re.compile(r"^https?://\S+$", re.MULTILINE)
-_FOR_TEMPLATES = (
-    "contact_name", "contact_email", "contact_phone", "programme_name", "programme_short", "language", "portal_url",
-    "contact_fax", "identity_form_url",
-)  # fmt: skip
+_SENDER_VARIABLES = (
+    "contact_name",
+    "contact_email",
+    "contact_phone",
+    "programme_name",
+    "programme_short",
+    "language",
+    "portal_url",
+    "contact_fax",
+    "identity_form_url",
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """An e-mail before it is rendered.
+    """An email before it is rendered.
 
     Args:
         name: its template, such as ``registration.received``.
         recipient: one address.
-        key: unique for each notice and occasion. The Message-ID depends on it.
-        facts: exactly the facts that the template declares.
-        planned_at: when it was planned, with a time zone. It is the date of the e-mail.
+        key: the deduplication key. The Message-ID is derived from it.
+        facts: exactly the variables that the template declares.
+        planned_at: when it was put into the outbox, with a time zone. It is the date of the email.
         attachments: files to send with it.
     """
 
@@ -57,7 +67,7 @@ class Notice:
 
 @dataclass(frozen=True, slots=True)
 class Mail:
-    """An e-mail that is ready for the mail server."""
+    """An email that is ready for the mail server."""
 
     sender: str
     recipient: str
@@ -67,7 +77,7 @@ class Mail:
 
 
 class Renderer:
-    """Renders notices for one programme.
+    """Renders the notices of one monitoring program.
 
     Args:
         sender: who sends them.
@@ -77,13 +87,13 @@ class Renderer:
     def __init__(self, sender: Sender, overrides: Path | None = None) -> None:
         self._sender = sender
         self._templates = {template.name: template for template in catalogue()}
-        programme = {name: getattr(sender, name) for name in _FOR_TEMPLATES}
+        programme = {name: getattr(sender, name) for name in _SENDER_VARIABLES}
         self._composer = Composer(overrides, page=pages(sender.portal_url, sender.portal_pages), **programme)
         self._disclaimer = sender.disclaimer.replace("{programme_short}", sender.programme_short)
         self._from = mailbox(sender.from_address)
         self._message_id_domain = sender.message_id_domain or self._from.rpartition("@")[2]
         self._list_domain = sender.list_id_domain or self._message_id_domain
-        self._head = (
+        self._common_headers = (
             f"From: {named_mailbox(sender.from_name, self._from)}\r\n"
             f"Reply-To: <{mailbox(sender.reply_to or sender.contact_email)}>\r\n"
             f"Auto-Submitted: auto-generated\r\nContent-Language: {sender.language}\r\n"
@@ -101,31 +111,32 @@ class Renderer:
 
     @property
     def urgent(self) -> frozenset[str]:
-        """Return the notices that are sent even to addresses that get no other e-mail."""
+        """Return the notices that are sent even to addresses that get no other email."""
         return frozenset(template.name for template in self._templates.values() if template.urgent)
 
     def check(self) -> None:
-        """Check the site's own templates. Render samples with and without their optional facts. Call this at the start.
+        """Check the site's own templates at startup, by rendering samples with and without their optional variables.
 
         Raises:
             Misconfigured: names the file, the line and the reason of each mistake.
         """
-        in_layouts = list(self._composer.layout_mistakes())
-        wrong = dict.fromkeys([*self._composer.useless_files(), *in_layouts])
+        layout_errors = list(self._composer.layout_mistakes())
+        # The keys of this dictionary serve as an ordered set.
+        errors = dict.fromkeys([*self._composer.useless_files(), *layout_errors])
         for name, template in self._templates.items():
             if not self._composer.is_replaced(template):
                 continue
             mistakes = list(self._composer.mistakes(template))
-            wrong |= dict.fromkeys(mistakes)
-            if mistakes or in_layouts:
+            errors |= dict.fromkeys(mistakes)
+            if mistakes or layout_errors:
                 continue
             try:
                 self.preview(name)
                 self.preview(name, without_optional(template.facts, template.sample))
             except Misconfigured as error:
-                wrong[str(error)] = None
-        if wrong:
-            raise Misconfigured("These e-mail templates are wrong:\n  " + "\n  ".join(wrong))
+                errors[str(error)] = None
+        if errors:
+            raise Misconfigured("These e-mail templates are wrong:\n  " + "\n  ".join(errors))
 
     def preview(self, name: str, facts: Mapping[str, object] | None = None) -> Mail:
         """Render a notice with these facts, or with those of its sample."""
@@ -134,8 +145,8 @@ class Renderer:
         return self.render(Notice(name, "sample@example.org", "preview", sample, planned_at))
 
     def render_all(self, notices: Sequence[Notice]) -> Mail:
-        """Render notices to one person as one e-mail. Several become the notice that lists them (``listed_in``)."""
-        return self.render(notices[0] if len(notices) == 1 else self._listed(notices))
+        """Render notices to one person as one email. Several are combined into the notice that lists them."""
+        return self.render(notices[0] if len(notices) == 1 else self._combine_notices(notices))
 
     def render(self, notice: Notice) -> Mail:
         """Render a notice.
@@ -148,58 +159,63 @@ class Renderer:
         """
         template = self.template(notice.name)
         recipient = mailbox(notice.recipient)
-        notice = _in_present_form(notice)
-        facts = self._facts(template, notice)
+        notice = _upgrade_variables(notice)
+        facts = self._prepare_variables(template, notice)
         subject = shortened(self._composer.subject(template, facts))
-        frame = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
-        text = wrapped(self._composer.text(template, facts, **frame))
-        rich = _BLANK_LINES.sub("\n", self._composer.html(template, facts, **frame))
-        attachments = (*tables_of(template.tables, notice.facts), *notice.attachments)
+        layout_variables = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
+        text = wrapped(self._composer.text(template, facts, **layout_variables))
+        html_body = _BLANK_LINES.sub("\n", self._composer.html(template, facts, **layout_variables))
+        csv_files = tables_of(template.tables, notice.facts)
+        attachments = (*csv_files, *notice.attachments)
         digest = hashlib.sha256("\0".join((notice.name, notice.key, recipient)).encode("utf-8", "replace"))
         message_id = f"<{digest.hexdigest()[:40]}@{self._message_id_domain}>"
-        list_id = f"List-Id: <{notice.name.replace('_', '-')}.{self._list_domain}>\r\n" if template.digest else ""
+        list_id = ""
+        if template.digest:  # It is sent regularly, so mail clients may treat it as a mailing list.
+            list_id = f"List-Id: <{notice.name.replace('_', '-')}.{self._list_domain}>\r\n"
+        mime_body = body(text, html_body, attachments, seed=message_id)
         content = (
-            f"{self._head}To: <{recipient}>\r\nSubject: {unstructured(subject)}\r\n"
+            f"{self._common_headers}To: <{recipient}>\r\nSubject: {unstructured(subject)}\r\n"
             f"Date: {format_datetime(notice.planned_at.astimezone(UTC))}\r\nMessage-ID: {message_id}\r\n"
-            f"{list_id}X-PMP-Notice: {notice.name}\r\n{body(text, rich, attachments, seed=message_id)}"
+            f"{list_id}X-PMP-Notice: {notice.name}\r\n{mime_body}"
         )
         return Mail(self._from, recipient, message_id, subject, content.encode())
 
-    def _facts(self, template: Template, notice: Notice) -> dict[str, object]:
+    def _prepare_variables(self, template: Template, notice: Notice) -> dict[str, object]:
+        """Validate a notice's variables, and point its links to the site's own portal pages."""
         sender = self._sender
         facts = check_facts(template.facts, notice.facts, portal_url=sender.portal_url)
         links = {fact.name for fact in template.facts if fact.shape == "link" and facts[fact.name]}
         return facts | {name: moved(str(facts[name]), sender.portal_url, sender.portal_pages) for name in links}
 
-    def _listed(self, notices: Sequence[Notice]) -> Notice:
-        """Return the notice that lists these. Its other facts come from the last one."""
+    def _combine_notices(self, notices: Sequence[Notice]) -> Notice:
+        """Return the notice that lists these, which their template names in ``listed_in``. Other variables are the last one's."""
         last = notices[-1]
         template = self.template(self.template(last.name).listed_in)
-        rows = [self._row(_in_present_form(one)) for one in notices]
+        rows = [self._summarize_notice(_upgrade_variables(notice)) for notice in notices]
         facts = dict(last.facts)
         for fact in template.facts:
             if fact.name == LIST:
                 facts[LIST] = [{field.name: row.get(field.name) for field in fact.fields} for row in rows]
         return replace(last, name=template.name, facts={fact.name: facts.get(fact.name) for fact in template.facts})
 
-    def _row(self, notice: Notice) -> dict[str, object]:
+    def _summarize_notice(self, notice: Notice) -> dict[str, object]:
         """Return the facts of a notice, its subject, its first paragraph after the greeting, and the link of its button."""
         template = self.template(notice.name)
-        facts = self._facts(template, notice)
+        facts = self._prepare_variables(template, notice)
         text = self._composer.text(template, facts, disclaimer="", subject="").strip()
-        opening = next(part for part in text.split("\n\n") if not part.startswith("Hello "))
+        opening = next(paragraph for paragraph in text.split("\n\n") if not paragraph.startswith("Hello "))
         button = _BUTTON.search(text)
         link = button[0] if button else self._sender.portal_url
         return {**notice.facts, "title": self._composer.subject(template, facts), "opening": opening, "link": link}
 
 
-def _in_present_form(notice: Notice) -> Notice:
+def _upgrade_variables(notice: Notice) -> Notice:
     return replace(notice, facts=in_present_form(notice.name, notice.facts))
 
 
 @dataclass(frozen=True, slots=True)
 class Preview:
-    """An e-mail as a mail program shows it. The program chooses between text and HTML."""
+    """An email as a mail program shows it. The program chooses between text and HTML."""
 
     sender: str
     to: str
@@ -211,20 +227,21 @@ class Preview:
 def preview_of(mail: Mail) -> Preview:
     """Return what a mail program shows."""
     message = email.message_from_bytes(mail.content, policy=email.policy.default)
-    text, rich = (message.get_body((kind,)) for kind in ("plain", "html"))
-    assert text is not None and rich is not None  # every notice has both
+    text = message.get_body(("plain",))
+    html_body = message.get_body(("html",))
+    assert text is not None and html_body is not None  # every notice has both
     return Preview(
         sender=str(message["From"]),
         to=str(message["To"]),
         subject=str(message["Subject"]),
         text=text.get_content().replace("\r\n", "\n"),
-        html=rich.get_content().replace("\r\n", "\n"),
+        html=html_body.get_content().replace("\r\n", "\n"),
     )
 
 
 def page_of(seen: Preview) -> str:
-    """Return a web page that shows an e-mail. The frame with its HTML can neither run scripts nor load files."""
-    heads = "".join(
+    """Return a web page that shows an email. The frame with its HTML can neither run scripts nor load files."""
+    header_lines = "".join(
         f"<p><b>{label}:</b> {html.escape(value)}</p>"
         for label, value in (("From", seen.sender), ("To", seen.to), ("Subject", seen.subject))
     )
@@ -232,6 +249,6 @@ def page_of(seen: Preview) -> str:
         f'<!doctype html>\n<html lang="en"><head><meta charset="utf-8"><title>{html.escape(seen.subject)}</title>\n'
         "<style>body { font: 1rem sans-serif; margin: 2rem } p { margin: .2rem 0 }\n"
         "iframe { width: 100%; height: 45rem; border: 1px solid #999; margin: 1rem 0 } pre { white-space: pre-wrap }</style>\n"
-        f'</head><body>{heads}\n<iframe sandbox title="HTML" srcdoc="{html.escape(seen.html)}"></iframe>\n'
+        f'</head><body>{header_lines}\n<iframe sandbox title="HTML" srcdoc="{html.escape(seen.html)}"></iframe>\n'
         f"<pre>{html.escape(seen.text)}</pre></body></html>\n"
     )

@@ -1,4 +1,8 @@
-"""Send e-mails over SMTP with a few connections that stay open. Each sends one e-mail at a time."""
+"""Send emails over SMTP with a pool of connections that stay open. Each sends one email at a time.
+
+The result (``Sent``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
+``ServerMisconfigured``. ``before_final`` is a callback in which the caller commits that the server is about to get the content.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ from notifier.oauth import NoToken, OAuthClient, Tokens
 from notifier.render import Mail
 from notifier.transport import Accepted, BeforeFinal, Refused, Sent, ServerMisconfigured, Temporary
 
-_HELLO = re.compile(r"(?:[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?\.?)+|\[[0-9A-Za-z.:]+\]")  # RFC 5321 §4.1.3
+_EHLO_NAME = re.compile(r"(?:[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?\.?)+|\[[0-9A-Za-z.:]+\]")  # RFC 5321 §4.1.3
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,14 +46,14 @@ class SmtpSettings:
         username: the login, if the server needs one.
         password: the password of the login.
         ca_file: trust the certificates in this file, not those of the system.
-        local_hostname: the name with which this machine greets. By default its own name.
-        connections: the greatest number of connections. They share the commits before the content, so more of them are faster.
-        mails_per_connection: then the connection is closed. Many servers have such a limit.
+        local_hostname: the name that this machine sends in EHLO. The default is its own name.
+        connections: the size of the pool. Concurrent emails share their database commits, so more connections are faster.
+        mails_per_connection: a connection is closed after this many emails. Many servers have such a limit.
         idle_seconds: a connection that was unused for longer is not used again.
-        connect_seconds: the limit for connecting, TLS and each step of the greeting.
-        command_seconds: the limit for the answer to a command.
-        final_seconds: the limit for the answer to the content. RFC 5321 §4.5.3.2.6 requires ten minutes, because the e-mail may
-            be delivered twice if we give up early.
+        connect_seconds: the time limit for connecting, TLS and each step of the greeting.
+        command_seconds: the time limit for the reply to a command.
+        final_seconds: the time limit for the reply to the content. RFC 5321 §4.5.3.2.6 requires ten minutes, because the email
+            may be delivered twice if we give up early.
         oauth: log in with a token of this client (XOAUTH2) instead of the password.
     """
 
@@ -75,7 +79,7 @@ class SmtpSettings:
             raise errors.Misconfigured(
                 "smtp_ca_file is of no use without TLS, and nothing would be verified: set smtp_tls"
             )
-        if self.local_hostname is not None and not _HELLO.fullmatch(self.local_hostname):
+        if self.local_hostname is not None and not _EHLO_NAME.fullmatch(self.local_hostname):
             raise errors.Misconfigured("smtp_local_hostname must be a domain name or an address in brackets")
 
 
@@ -83,8 +87,10 @@ class SmtpSettings:
 class _Connection:
     smtp: SMTP
     mails: int = 0
+    """How many emails were attempted on it."""
     used_at_seconds: float = 0.0
     reset_due: bool = False
+    """Whether the last email was rejected, so that RSET must be sent before the next."""
 
     def abort(self) -> None:
         """Close the connection at once, without writing the rest."""
@@ -94,7 +100,7 @@ class _Connection:
         self.smtp.close()
 
     def quit(self) -> None:
-        """Say QUIT and close the connection. The answer would change nothing, so we do not wait for it."""
+        """Send QUIT and close the connection. The reply would change nothing, so we do not wait for it."""
         if self.smtp.protocol is not None and self.smtp.is_connected:
             self.smtp.protocol.write(b"QUIT\r\n")
         self.smtp.close()
@@ -103,14 +109,14 @@ class _Connection:
 class SmtpTransport:
     """A pool of connections to one mail server.
 
-    A connection is opened when an e-mail needs one, and kept for the next e-mail. After a refusal it is reset before it is used
-    again. After any other problem, such as a missing answer, it is closed. After a temporary refusal only the last connection
-    stays open, because the server may count them.
+    A connection is opened when an email needs one, and kept for the next email. After a rejection it is reset before it is used
+    again. After any other problem, such as a missing reply, it is closed. After a temporary rejection only the last connection
+    stays open, because the server may be limiting their number.
     """
 
     def __init__(self, settings: SmtpSettings) -> None:
         self._settings = settings
-        self._places = asyncio.Semaphore(settings.connections)
+        self._connection_slots = asyncio.Semaphore(settings.connections)
         self._idle: list[_Connection] = []
         self._in_use = 0
         self._context: ssl.SSLContext | None = None
@@ -129,14 +135,15 @@ class SmtpTransport:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        idle, self._idle = self._idle, []
+        idle = self._idle
+        self._idle = []
         for connection in idle:
             connection.quit()
 
     async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
-        """Wait for a free connection and send the e-mail. See ``Transport.send``."""
-        async with self._places:
-            if (idle := self._idle_connection()) is not None:
+        """Wait for a free connection and send the email. See ``Transport.send``."""
+        async with self._connection_slots:
+            if (idle := self._take_idle_connection()) is not None:
                 with suppress(ConnectionExpired):
                     return await self._send(idle, mail, before_final)
             opened = await self._open()
@@ -144,7 +151,7 @@ class SmtpTransport:
 
     async def probe(self) -> Temporary | ServerMisconfigured | None:
         """Return None if connection, TLS and login work now."""
-        async with self._places:
+        async with self._connection_slots:
             opened = await self._open()
             if not isinstance(opened, _Connection):
                 return opened
@@ -167,10 +174,10 @@ class SmtpTransport:
             )
             return outcome
         finally:
-            # No ``await`` here, because a cancelled task must not lose the result.
-            self._put_back(connection, outcome)
+            # No ``await`` here, because a canceled task must not lose the result.
+            self._return_to_pool(connection, outcome)
 
-    def _put_back(self, connection: _Connection, outcome: Sent | None) -> None:
+    def _return_to_pool(self, connection: _Connection, outcome: Sent | None) -> None:
         self._in_use -= 1
         connection.mails += 1
         connection.used_at_seconds = asyncio.get_running_loop().time()
@@ -196,7 +203,7 @@ class SmtpTransport:
         if reply.code != 250:
             raise ConnectionExpired
 
-    def _idle_connection(self) -> _Connection | None:
+    def _take_idle_connection(self) -> _Connection | None:
         now = asyncio.get_running_loop().time()
         while self._idle:
             connection = self._idle.pop()
@@ -206,6 +213,7 @@ class SmtpTransport:
         return None
 
     async def _open(self) -> _Connection | Temporary | ServerMisconfigured:
+        """Connect and log in. Return the connection, or the failure."""
         settings = self._settings
         # None for start_tls would mean "only if the server offers it".
         smtp = SMTP(
@@ -231,18 +239,18 @@ class SmtpTransport:
         except (SMTPException, OSError) as error:
             connection.abort()
             if self._tokens and isinstance(error, SMTPAuthenticationError) and error.code >= 500:
-                self._tokens.forget()
-            return _not_opened(error)
+                self._tokens.forget()  # The server rejected the cached OAuth token.
+            return _classify_connect_error(error)
         except asyncio.CancelledError:
             connection.abort()
             raise
         return connection
 
 
-def _not_opened(error: SMTPException | OSError) -> Temporary | ServerMisconfigured:
-    """Return why the connection failed: the server is away, or an operator must correct something."""
-    if why := why_untrusted(error):
-        return ServerMisconfigured(f"the mail server's TLS or certificate was not accepted: {why}")
+def _classify_connect_error(error: SMTPException | OSError) -> Temporary | ServerMisconfigured:
+    """Return why the connection failed: the server is unavailable, or an operator must correct something."""
+    if tls_reason := why_untrusted(error):
+        return ServerMisconfigured(f"the mail server's TLS or certificate was not accepted: {tls_reason}")
     if isinstance(error, ssl.SSLError) or isinstance(error.__cause__, ssl.SSLError):
         return ServerMisconfigured("the mail server's TLS or certificate was not accepted")
     if isinstance(error, SMTPResponseException):

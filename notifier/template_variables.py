@@ -1,6 +1,6 @@
-"""The facts of notices: what a template needs, and the check of what it gets.
+"""Declare, validate and format the template variables of emails. A notice is a type of email, and a fact is one variable.
 
-``notice.toml`` gives each fact a shape. With ``?`` behind it, the fact may be missing; then it is None.
+``notice.toml`` gives each fact a shape, which is its type. A trailing ``?`` makes the fact optional, and a missing one is None.
 
 ========== =======================================================================
 ``text``   one line; line breaks become spaces
@@ -32,23 +32,23 @@ from messages.values import sentences
 from notifier.mime import Attachment
 
 TEXT_CHARS_MAX = 10_000
-"""A longer text is not a notice, and one message could fill a mailbox."""
+"""No notification needs a longer text, and one message could otherwise fill a mailbox."""
 ROWS_MAX = 5_000
 """A CSV file with so many rows has about 500 kB."""
 ROWS_SHOWN = 25
-"""So many rows of a long list are in the e-mail itself. Templates know it as ``rows_shown``."""
+"""How many rows of a long list the email itself shows. Templates know it as ``rows_shown``."""
 
 # Control characters, hidden characters, surrogates, and characters that change the direction of text, so that a name reads as
 # another one. The joiners U+200C and U+200D stay, because Persian and Indic names need them.
-_UNFIT = re.compile(
+_UNSAFE_CHARS = re.compile(
     "[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u00ad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e"
     "\u2060-\u206f\ufeff\ufff9-\ufffb\ud800-\udfff\U000e0000-\U000e0fff]"
 )
 _LINE_BREAKS = re.compile(r"[\t\r\n]+")
-_FOREIGN_BREAKS = re.compile(r"\r\n?")
-_NAME = re.compile(r"(?!file_)(?:.*[_ ])?(?:name|supervisors?)", re.IGNORECASE)
-_DOT_OF_A_HOST = re.compile(r"[.。．｡](?=[\w-]{2})")
-_FORMULA = tuple("=+-@＝＋－＠")
+_CARRIAGE_RETURNS = re.compile(r"\r\n?")
+_NAME_LABEL = re.compile(r"(?!file_)(?:.*[_ ])?(?:name|supervisors?)", re.IGNORECASE)
+_DOT_IN_HOST_NAME = re.compile(r"[.。．｡](?=[\w-]{2})")
+_FORMULA_PREFIXES = tuple("=+-@＝＋－＠")
 """A spreadsheet would run a cell that begins with one of these."""
 
 
@@ -64,84 +64,86 @@ class Fact:
 
 def one_line(text: str) -> str:
     """Return the text on one line, without control characters and hidden ones."""
-    return _LINE_BREAKS.sub(" ", _UNFIT.sub("", text)).strip()
+    return _LINE_BREAKS.sub(" ", _UNSAFE_CHARS.sub("", text)).strip()
 
 
 def prose(text: str) -> str:
     """Return the text with its line breaks, but without control characters and hidden ones."""
-    return _FOREIGN_BREAKS.sub("\n", _UNFIT.sub("", text)).replace("\t", " ").strip()
+    return _CARRIAGE_RETURNS.sub("\n", _UNSAFE_CHARS.sub("", text)).replace("\t", " ").strip()
 
 
 def without_optional(declared: Sequence[Fact], given: Mapping[str, object]) -> dict[str, object]:
-    """Return only the facts that must be given, in tables too."""
-    left: dict[str, object] = {}
+    """Return only the required variables, in the rows of tables too."""
+    required: dict[str, object] = {}
     for fact in declared:
         value = given.get(fact.name)
         if fact.shape == "rows" and isinstance(value, list):
-            left[fact.name] = [without_optional(fact.fields, row) for row in value]
+            required[fact.name] = [without_optional(fact.fields, row) for row in value]
         elif not fact.optional:
-            left[fact.name] = value
-    return left
+            required[fact.name] = value
+    return required
 
 
 def check_facts(
     declared: Sequence[Fact], given: Mapping[str, object], *, portal_url: str, path: str = "facts"
 ) -> dict[str, object]:
-    """Return every declared fact in its shape. A missing optional fact is None.
+    """Return every declared variable, converted to its shape. A missing optional variable is None.
 
     Raises:
         Invalid: a fact is missing, unknown or has the wrong shape. The error names it, but not its value.
     """
     for name in given.keys() - {fact.name for fact in declared}:
-        raise _fault(f"{path}.{one_line(name)[:60]}", "unknown_fact", "is not declared by the template")
+        raise _validation_error(f"{path}.{one_line(name)[:60]}", "unknown_fact", "is not declared by the template")
     checked: dict[str, object] = {}
     for fact in declared:
-        value, where = given.get(fact.name), f"{path}.{fact.name}"
+        value = given.get(fact.name)
+        field_path = f"{path}.{fact.name}"
         if value is None and not fact.optional:
-            raise _fault(where, "missing_fact", "is missing")
-        checked[fact.name] = None if value is None else _shaped(fact, value, where, portal_url)
+            raise _validation_error(field_path, "missing_fact", "is missing")
+        checked[fact.name] = None if value is None else _convert_value(fact, value, field_path, portal_url)
     return checked
 
 
-def _shaped(fact: Fact, value: object, where: str, portal_url: str) -> object:
+def _convert_value(fact: Fact, value: object, field_path: str, portal_url: str) -> object:
     if fact.shape == "link":
-        return _link(_text(value, where), where, portal_url)
+        return _convert_link(_require_text(value, field_path), field_path, portal_url)
     if fact.shape == "rows":
-        return [_row(fact, item, where, portal_url) for item in _items(value, where)]
+        return [_convert_row(fact, item, field_path, portal_url) for item in _require_list(value, field_path)]
     if fact.shape == "text":
-        return _labeled_line(fact.name, value, where)
+        return _convert_labeled_line(fact.name, value, field_path)
     if fact.shape == "texts":
-        return [_labeled_line(fact.name, item, where) for item in _items(value, where)]
-    return _SHAPED[fact.shape](value, where)
+        return [_convert_labeled_line(fact.name, item, field_path) for item in _require_list(value, field_path)]
+    return _CONVERTERS[fact.shape](value, field_path)
 
 
-def _number(value: object, where: str) -> int:
+def _require_integer(value: object, field_path: str) -> int:
     if not isinstance(value, int) or isinstance(value, bool):
-        raise _fault(where, "wrong_shape", "must be a whole number")
+        raise _validation_error(field_path, "wrong_shape", "must be a whole number")
     return value
 
 
-def _text(value: object, where: str) -> str:
+def _require_text(value: object, field_path: str) -> str:
     if isinstance(value, int) and not isinstance(value, bool):
         return str(value)
     if not isinstance(value, str):
-        raise _fault(where, "wrong_shape", "must be text")
+        raise _validation_error(field_path, "wrong_shape", "must be text")
     if len(value) > TEXT_CHARS_MAX:
-        raise _fault(where, "too_long", f"is longer than {TEXT_CHARS_MAX} characters")
+        raise _validation_error(field_path, "too_long", f"is longer than {TEXT_CHARS_MAX} characters")
     return value
 
 
-def _line(value: object, where: str) -> str:
-    return one_line(_text(value, where))
+def _convert_line(value: object, field_path: str) -> str:
+    return one_line(_require_text(value, field_path))
 
 
-def _labeled_line(label: str, value: object, where: str) -> str:
-    line = _line(value, where)
-    return _DOT_OF_A_HOST.sub(r"\g<0> ", line) if _NAME.fullmatch(label) else line
+def _convert_labeled_line(label: str, value: object, field_path: str) -> str:
+    """Convert one line. If its label says that it is a person's name, keep mail clients from turning it into a link."""
+    line = _convert_line(value, field_path)
+    return _DOT_IN_HOST_NAME.sub(r"\g<0> ", line) if _NAME_LABEL.fullmatch(label) else line
 
 
-def _day(value: object, where: str) -> str:
-    text = _line(value, where)
+def _format_date(value: object, field_path: str) -> str:
+    text = _convert_line(value, field_path)
     try:
         return f"{date.fromisoformat(text):%A, %B %-d, %Y}"
     except ValueError:
@@ -149,7 +151,7 @@ def _day(value: object, where: str) -> str:
 
 
 def brief(day: str | None) -> str:
-    """Return a day without its weekday and year, for subjects: "December 1". A missing day gives no text."""
+    """Shorten "Tuesday, December 1, 2026" to "December 1", for subjects. A missing date gives an empty string."""
     if day is None:
         return ""
     parts = day.split(", ")
@@ -173,81 +175,84 @@ def short_id(reference: str) -> str:
 
 
 def listed(row: str, noun: str = "") -> str:
-    """Return a row of the daily e-mail with short ids and its noun. Only sites' copies of earlier templates use this."""
+    """Format a row of the daily digest with short IDs and its noun. Only sites' copies of earlier templates use this."""
     row = short_id(row)
     return f"{noun} {row}" if noun and not re.fullmatch(r"and \d+ more", row) else row
 
 
-def _items(value: object, where: str) -> Sequence[object]:
+def _require_list(value: object, field_path: str) -> Sequence[object]:
     if not isinstance(value, list | tuple):
-        raise _fault(where, "wrong_shape", "must be a list")
+        raise _validation_error(field_path, "wrong_shape", "must be a list")
     if len(value) > ROWS_MAX:
-        raise _fault(where, "too_long", f"has more than {ROWS_MAX} entries")
+        raise _validation_error(field_path, "too_long", f"has more than {ROWS_MAX} entries")
     return value
 
 
-def _pair(item: object, where: str) -> tuple[str, str]:
-    pair = _items(item, where)
+def _convert_pair(item: object, field_path: str) -> tuple[str, str]:
+    pair = _require_list(item, field_path)
     if len(pair) != 2:
-        raise _fault(where, "wrong_shape", "must be a list of [label, value]")
-    label = _line(pair[0], where)
-    return label, _labeled_line(label, pair[1], where)
+        raise _validation_error(field_path, "wrong_shape", "must be a list of [label, value]")
+    raw_label, value = pair
+    label = _convert_line(raw_label, field_path)
+    return label, _convert_labeled_line(label, value, field_path)
 
 
-def _row(fact: Fact, item: object, where: str, portal_url: str) -> dict[str, object]:
+def _convert_row(fact: Fact, item: object, field_path: str, portal_url: str) -> dict[str, object]:
     if not isinstance(item, Mapping):
-        raise _fault(where, "wrong_shape", "must be a list of objects")
-    return check_facts(fact.fields, item, portal_url=portal_url, path=where)
+        raise _validation_error(field_path, "wrong_shape", "must be a list of objects")
+    return check_facts(fact.fields, item, portal_url=portal_url, path=field_path)
 
 
-def _link(value: str, where: str, portal_url: str) -> str:
+def _convert_link(value: str, field_path: str, portal_url: str) -> str:
     """Return the whole address. A link in a fact can only lead to the portal."""
     if not re.fullmatch(r"[\x21-\x7e]+", value) or "\\" in value:
-        raise _fault(where, "wrong_shape", "must be a web address in plain ASCII")
+        raise _validation_error(field_path, "wrong_shape", "must be a web address in plain ASCII")
     if value.startswith("/") and not value.startswith("//"):
         return portal_url.rstrip("/") + value
-    if urlsplit(value)[:2] != urlsplit(portal_url)[:2]:
-        raise _fault(where, "foreign_link", "must lead to the portal")
+    link = urlsplit(value)
+    portal = urlsplit(portal_url)
+    if (link.scheme, link.netloc) != (portal.scheme, portal.netloc):
+        raise _validation_error(field_path, "foreign_link", "must lead to the portal")
     return value
 
 
-def _fault(where: str, code: str, text: str) -> Invalid:
-    return Invalid(f"{where} {text}", faults=(FieldFault(where, code, text),))
+def _validation_error(field_path: str, code: str, text: str) -> Invalid:
+    return Invalid(f"{field_path} {text}", faults=(FieldFault(field_path, code, text),))
 
 
-_SHAPED: Mapping[str, Callable[[object, str], object]] = {
-    "prose": lambda value, where: prose(_text(value, where)),
-    "number": _number,
-    "date": _day,
-    "pairs": lambda value, where: [_pair(item, where) for item in _items(value, where)],
+_CONVERTERS: Mapping[str, Callable[[object, str], object]] = {
+    "prose": lambda value, field_path: prose(_require_text(value, field_path)),
+    "number": _require_integer,
+    "date": _format_date,
+    "pairs": lambda value, field_path: [_convert_pair(item, field_path) for item in _require_list(value, field_path)],
 }
-SHAPES = frozenset({*_SHAPED, "text", "texts", "link"})
+SHAPES = frozenset({*_CONVERTERS, "text", "texts", "link"})
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A list of facts that is attached as a CSV file if it has so many rows."""
+    """A list variable that is attached as a CSV file if it has at least ``from_rows`` rows."""
 
     fact: Fact
     from_rows: int
 
 
 def tables_of(tables: Mapping[str, Table], facts: Mapping[str, object]) -> Iterator[Attachment]:
-    """Yield the CSV files of a notice (RFC 4180). Days and numbers are as in the facts. ``check_facts`` has checked these."""
+    """Yield the CSV files of a notice (RFC 4180). The variables must be validated. Dates and numbers are not reformatted."""
     for name, table in tables.items():
         rows = facts.get(table.fact.name)
         if isinstance(rows, Sequence) and len(rows) >= table.from_rows:
-            yield Attachment(name, "text/csv", _csv([field.name for field in table.fact.fields], rows))
+            yield Attachment(name, "text/csv", _format_csv([field.name for field in table.fact.fields], rows))
 
 
-def _csv(columns: Sequence[str], rows: Sequence[Mapping[str, object]]) -> str:
-    written = io.StringIO()
-    table = csv.writer(written)
+def _format_csv(columns: Sequence[str], rows: Sequence[Mapping[str, object]]) -> str:
+    output = io.StringIO()
+    table = csv.writer(output)
     table.writerow(columns)
-    table.writerows([_cell(row.get(name)) for name in columns] for row in rows)
-    return written.getvalue()
+    table.writerows([_format_cell(row.get(name)) for name in columns] for row in rows)
+    return output.getvalue()
 
 
-def _cell(value: object) -> str:
+def _format_cell(value: object) -> str:
     text = "" if value is None else one_line(str(value))
-    return f"'{text}" if text.startswith(_FORMULA) else text
+    return f"'{text}" if text.startswith(_FORMULA_PREFIXES) else text

@@ -1,4 +1,4 @@
-"""The interface to a mail server, and the five possible results of sending an e-mail."""
+"""The interface to a mail server, and the five possible results of sending an email."""
 
 from __future__ import annotations
 
@@ -17,24 +17,24 @@ BeforeFinal: TypeAlias = Callable[[], Awaitable[None]]
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
-    """The server has accepted the e-mail. ``reply`` often contains its number in the server's queue."""
+    """The server has accepted the email. ``reply`` often contains its number in the server's queue."""
 
     reply: str
 
 
 @dataclass(frozen=True, slots=True)
 class Temporary:
-    """The e-mail was not sent; try again later. ``code`` is None if the server did not answer."""
+    """The email was not sent, and should be retried later. ``code`` is None if the server did not reply."""
 
     code: int | None
     reply: str
     is_about_site: bool = field(default=False, compare=False)
-    """Whether step or code show that the reply cannot be about this e-mail."""
+    """Whether the SMTP step or the code shows that the failure affects all our emails, and not only this one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """The server refuses this recipient or this e-mail for good."""
+    """The server refuses this recipient or this email for good."""
 
     code: int
     reply: str
@@ -44,14 +44,14 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
-    """The server got the e-mail but did not answer. Nobody knows whether it delivers it."""
+    """The server got the email but did not reply, so it is unknown whether it will be delivered."""
 
     why: str
 
 
 @dataclass(frozen=True, slots=True)
 class ServerMisconfigured:
-    """The server accepts no e-mail until an operator corrects the login, TLS or the sender address."""
+    """The server accepts no email until an operator corrects the login, TLS or the sender address."""
 
     why: str
 
@@ -60,7 +60,7 @@ Sent: TypeAlias = Accepted | Temporary | Refused | Unknown | ServerMisconfigured
 
 
 class Transport(Protocol):
-    """Sends e-mails. It is open inside ``async with``, and many tasks use it at once."""
+    """Sends emails. It is open inside ``async with``, and many tasks use it at once."""
 
     async def __aenter__(self) -> Self: ...
 
@@ -69,19 +69,19 @@ class Transport(Protocol):
     ) -> None: ...
 
     async def send(self, mail: Mail, before_final: BeforeFinal) -> Sent:
-        """Send an e-mail and return the result.
+        """Send an email and return the result.
 
         Args:
-            mail: an e-mail to one recipient.
+            mail: an email to one recipient.
             before_final: awaited after the server has accepted sender and recipient, and before it gets the content. The caller
-                stores that the server may have the e-mail from now on. If this fails, nothing is sent, and the error is raised.
+                stores that the server may have the email from now on. If this fails, nothing is sent, and the error is raised.
 
-        If the task is cancelled after ``before_final``, nobody knows the result.
+        If the task is canceled after ``before_final``, nobody knows the result.
         """
         ...
 
     async def probe(self) -> Temporary | ServerMisconfigured | None:
-        """Return None if the server would accept e-mail now. Nothing is sent."""
+        """Return None if the server would accept email now. Nothing is sent."""
         ...
 
 
