@@ -1,1 +1,1 @@
-"""What the HTTP API, the console, the portal and SFTP share: the server, its guard, and logins."""
+"""Code that the HTTP API, the console, the portal and the SFTP server share: serving, request checks, TLS and logins."""

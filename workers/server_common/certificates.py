@@ -1,4 +1,4 @@
-"""Load a server's certificate before it starts, and a renewed one while it runs."""
+"""Load a server's TLS certificate before it starts, and reload it after a renewal without a restart."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from messages.errors import Misconfigured
 
 log = structlog.get_logger("pmp.web")
 
-_WARNING: Final = timedelta(days=14)
+_EXPIRY_WARNING: Final = timedelta(days=14)
 _WARNING_SHARE: Final = 0.25
-"""Of a short lifetime. ACME clients renew when a third is left, and that needs no person."""
+"""A short-lived certificate raises an alert only when this share of its lifetime is left. ACME clients renew at one third."""
 _BYTES_MAX: Final = 2**20
 """A chain with its key has a few kilobytes."""
 
@@ -41,24 +41,27 @@ class Certificate:
     """
 
     def __init__(self, file: Path, setting: str, now: Callable[[], datetime]) -> None:
-        self._file, self._setting, self._now = file, setting, now
+        self._file = file
+        self._setting = setting
+        self._now = now
         self._loaded = self._load(self._read())
         self.context = self._loaded.context
-        # Loading into a context that is in use would break it if the new key does not fit.
+        # Loading into a context that is in use would break it if the new key did not match. So a renewal gets a new context,
+        # and this callback switches each new connection to it.
         self.context.sni_callback = self._use_newest
 
     def check(self) -> str | None:
-        """Load the file if it has changed. Return what needs a person, or None."""
+        """Reload the file if it has changed. Return the text of an operator alert, or None if all is well."""
         try:
             if (pem := self._read()) != self._loaded.pem:
                 self._loaded = self._load(pem)
                 log.info("certificate_renewed", where=self._setting)
         except Misconfigured as error:
-            return f"{error} The earlier one is still served, and {self._expiry(self._loaded.leaf)}"
+            return f"{error} The earlier one is still served, and {self._describe_expiry(self._loaded.leaf)}"
         leaf = self._loaded.leaf
         lifetime = leaf.not_valid_after_utc - leaf.not_valid_before_utc
-        if leaf.not_valid_after_utc - self._now() < min(_WARNING, lifetime * _WARNING_SHARE):
-            return f"The certificate in {self._file} ({self._setting}) {self._expiry(leaf)}"
+        if leaf.not_valid_after_utc - self._now() < min(_EXPIRY_WARNING, lifetime * _WARNING_SHARE):
+            return f"The certificate in {self._file} ({self._setting}) {self._describe_expiry(leaf)}"
         return None
 
     def _use_newest(self, connection: ssl.SSLSocket | ssl.SSLObject, _name: str | None, _context: object) -> None:
@@ -88,12 +91,12 @@ class Certificate:
                 self._refuse("its key does not fit its first certificate")
             self._refuse(f"it is damaged, or its key is too weak (OpenSSL: {reason or 'no cause'})")
         if self._now() > leaf.not_valid_after_utc:
-            self._refuse(f"it {self._expiry(leaf)}")
+            self._refuse(f"it {self._describe_expiry(leaf)}")
         if self._now() < leaf.not_valid_before_utc:
             self._refuse(f"it is not valid before {leaf.not_valid_before_utc:%Y-%m-%d %H:%M} UTC. Check the clock")
         return _Loaded(pem, leaf, context)
 
-    def _expiry(self, leaf: x509.Certificate) -> str:
+    def _describe_expiry(self, leaf: x509.Certificate) -> str:
         ends_at = leaf.not_valid_after_utc
         return f"{'expired' if self._now() > ends_at else 'expires'} on {ends_at:%Y-%m-%d %H:%M} UTC"
 
@@ -108,12 +111,13 @@ def load_certificate(file: Path | None, setting: str, now: Callable[[], datetime
     """Return the certificate that a setting names, if any, and let SIGHUP load it again. Raises as ``Certificate``."""
     if file is None:
         return None
-    _in_use.add(certificate := Certificate(file, setting, now))
+    certificate = Certificate(file, setting, now)
+    _in_use.add(certificate)
     asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, _check_all)
     return certificate
 
 
 def _check_all() -> None:
     for certificate in _in_use:
-        if fault := certificate.check():
-            log.error("check_failed", role="server_fails", reason=fault)
+        if problem := certificate.check():
+            log.error("check_failed", role="server_fails", reason=problem)

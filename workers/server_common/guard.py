@@ -1,4 +1,4 @@
-"""Refuse requests of other web sites, and give each answer its security headers."""
+"""Reject cross-site requests (CSRF and DNS rebinding), and add security headers to every response."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ def policy_with_style(nonce: str) -> dict[str, str]:
 
 
 class Guard:
-    """Stands before the application. ``health_path`` answers under any name, because load balancers ask by IP address."""
+    """ASGI middleware. ``health_path`` is served under any host name, because load balancers request it by IP address."""
 
     def __init__(self, app: ASGIApp, url: str = "", what: str = "console", *, health_path: str | None = None) -> None:
         self._app = app
-        self._what = what
+        self._server_name = what
         self._health_path = health_path
         self._host = urlsplit(url).netloc.lower()
         self._headers = HEADERS | (_ONLY_TLS if url.startswith("https:") else {})
@@ -46,29 +46,34 @@ class Guard:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer the request, or refuse it."""
 
-        async def send_safely(message: Message) -> None:
+        async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 headers = MutableHeaders(scope=message)
-                headers.update(self._headers | ({_POLICY: headers[_POLICY]} if _POLICY in headers else {}))
+                security_headers = dict(self._headers)
+                if _POLICY in headers:  # A page's own policy takes precedence.
+                    security_headers[_POLICY] = headers[_POLICY]
+                headers.update(security_headers)
             await send(message)
 
         is_probe = scope["method"] in ("GET", "HEAD") and scope["path"] == self._health_path
-        why = None if is_probe else self._why_refused(scope["method"], Headers(scope=scope))
-        app = self._app if why is None else PlainTextResponse(why, 403)
-        await app({**scope, "headers": _without_backslashes(scope["headers"])}, receive, send_safely)
+        rejection = None if is_probe else self._find_rejection_reason(scope["method"], Headers(scope=scope))
+        app = self._app if rejection is None else PlainTextResponse(rejection, 403)
+        await app({**scope, "headers": _without_backslashes(scope["headers"])}, receive, send_with_headers)
 
-    def _why_refused(self, method: str, headers: Headers) -> str | None:
+    def _find_rejection_reason(self, method: str, headers: Headers) -> str | None:
         """Return why this request does not come from a page of ours, or None."""
         host = headers.get("host", "").lower()
-        if host != self._host and not is_loopback(host):  # a page elsewhere may have pointed its own name at us
+        if host != self._host and not is_loopback(host):  # Another site may have pointed its DNS name at us.
             return (
-                f"The {self._what} does not answer under this name. "
-                f"Check PMP_{self._what.upper()}_URL, and that a proxy keeps the name."
+                f"The {self._server_name} does not answer under this name. "
+                f"Check PMP_{self._server_name.upper()}_URL, and that a proxy keeps the name."
             )
         if method in ("GET", "HEAD"):
             return None
-        site = headers.get("sec-fetch-site")
-        is_ours = site == "same-origin" if site is not None else urlsplit(headers.get("origin", "")).netloc == host
+        fetch_site = headers.get("sec-fetch-site")
+        is_ours = fetch_site == "same-origin"
+        if fetch_site is None:  # Older browsers send only Origin.
+            is_ours = urlsplit(headers.get("origin", "")).netloc == host
         return None if is_ours else "This form belongs to another site."
 
 

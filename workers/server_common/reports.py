@@ -1,4 +1,8 @@
-"""Tell the workers what needs a person on a server without a database: the portal or SFTP."""
+"""Report failures of a server that has no database access (the portal or SFTP), so that the workers raise operator alerts.
+
+The report is a ``DispensationUploadsDelayed`` message. Despite its name, it carries the server's whole health: the number of late
+uploads, a full disk (``disk_fault``), and any other failure (``server_fault``).
+"""
 
 from __future__ import annotations
 
@@ -18,11 +22,11 @@ from workers.client import Publisher
 
 log = structlog.get_logger("pmp.reports")
 
-_FAULTS_AGAIN: Final = timedelta(seconds=15)
-"""The workers believe a fault when they hear of it twice, and then for two minutes."""
-_UPLOADS_AGAIN: Final = timedelta(minutes=5)
+_FAILURE_REPEAT_INTERVAL: Final = timedelta(seconds=15)
+"""The workers raise an alert after two reports of a failure, and keep it for two minutes."""
+_UPLOAD_REPEAT_INTERVAL: Final = timedelta(minutes=5)
 """The workers drop a report of late uploads that is not repeated within a day."""
-_NO_RIGHT: Final = (
+_MISSING_PERMISSION_TEXT: Final = (
     "This server cannot alert operators to a full disk or an expiring certificate. Give its broker user the kind "
     f"{DispensationUploadsDelayed.kind} in PMP_PUBLISHERS of the workers, and import `pmp publishers permissions` into RabbitMQ."
 )
@@ -34,9 +38,9 @@ class Reports:
     Args:
         publisher: the server's own broker user.
         now: the clock.
-        suffix: tells this server from others on its machine. It must be the same after a restart.
-        is_reported: whether an earlier process has left an alert. Otherwise a good start sends nothing.
-        note_reported: keeps that for the next process.
+        suffix: distinguishes this server from others on its machine. It must be the same after a restart.
+        is_reported: whether an earlier process has left an alert. Otherwise a healthy start sends nothing.
+        note_reported: stores that flag for the next process.
     """
 
     def __init__(
@@ -48,28 +52,41 @@ class Reports:
         is_reported: bool,
         note_reported: Callable[[bool], object],
     ) -> None:
-        self._publisher, self._now, self._note_reported = publisher, now, note_reported
-        server = re.sub(r"[^A-Za-z0-9._-]", "-", f"{socket.gethostname() or 'unnamed'}{suffix}")[-255:]
-        self._state = self._well = DispensationUploadsDelayed(server=server, complete_files=0, unfinished_files=0)
-        self._sent = None if is_reported else self._well
+        self._publisher = publisher
+        self._now = now
+        self._store_reported_flag = note_reported
+        host = socket.gethostname() or "unnamed"
+        server = re.sub(r"[^A-Za-z0-9._-]", "-", f"{host}{suffix}")[-255:]
+        self._healthy = DispensationUploadsDelayed(server=server, complete_files=0, unfinished_files=0)
+        self._state = self._healthy
+        self._last_sent = None if is_reported else self._healthy
         self._sent_at = now()
 
     async def note(self, **results: int | str | None) -> None:
-        """Take the results of checks, named as the fields of the message. Other fields keep their values."""
-        fitted = {name: _as_line(value) if isinstance(value, str) else value for name, value in results.items()}
-        state = self._state = self._state.model_copy(update=fitted)
-        faults = {"disk_full": state.disk_fault, "server_fails": state.server_fault}
-        again = _FAULTS_AGAIN if any(faults.values()) else _UPLOADS_AGAIN
-        if state == self._sent and (state == self._well or abs(self._now() - self._sent_at) < again):
+        """Record the results of checks, and publish them if needed.
+
+        The keywords are fields of the message. Other fields keep their values.
+        """
+        updates = {name: _as_line(value) if isinstance(value, str) else value for name, value in results.items()}
+        state = self._state.model_copy(update=updates)
+        self._state = state
+        if not self._is_due(state):
             return
-        with suppress(OSError):  # The log and the note may be on the disk that is full.
-            for need, fault in faults.items():
-                if fault:
-                    log.error("check_failed", role=need, reason=fault)
-            if waiting := state.complete_files + state.unfinished_files:
-                log.warning("uploads_wait", waiting=waiting, reason="`pmp sftp --waiting` lists them.")
-        with suppress(OSError):
+        with suppress(OSError):  # The log may be on the disk that is full.
+            _log_problems(state)
+        with suppress(OSError):  # So may the flag that is stored after sending.
             await self._send(state)
+
+    def _is_due(self, state: DispensationUploadsDelayed) -> bool:
+        """Return whether the state has changed, or has a problem that must be repeated now."""
+        if state != self._last_sent:
+            return True
+        if state == self._healthy:
+            return False
+        repeat_interval = (
+            _FAILURE_REPEAT_INTERVAL if state.disk_fault or state.server_fault else _UPLOAD_REPEAT_INTERVAL
+        )
+        return abs(self._now() - self._sent_at) >= repeat_interval
 
     async def _send(self, state: DispensationUploadsDelayed) -> None:
         now = self._now()
@@ -78,16 +95,26 @@ class Reports:
         except PmpError as error:
             log.warning("checks_not_reported", kind=state.kind, reason=str(error))
         else:
-            self._sent, self._sent_at = state, now
-            self._note_reported(state != self._well)
+            self._last_sent = state
+            self._sent_at = now
+            self._store_reported_flag(state != self._healthy)
+
+
+def _log_problems(state: DispensationUploadsDelayed) -> None:
+    failures_by_alert = {"disk_full": state.disk_fault, "server_fails": state.server_fault}
+    for alert_name, failure in failures_by_alert.items():
+        if failure:
+            log.error("check_failed", role=alert_name, reason=failure)
+    if late_uploads := state.complete_files + state.unfinished_files:
+        log.warning("uploads_wait", waiting=late_uploads, reason="`pmp sftp --waiting` lists them.")
 
 
 async def warn_of_missing_right(amqp_url: str) -> None:
     """Tell the operator at the start if RabbitMQ would refuse this server's reports."""
     if await is_kind_refused(amqp_url, DispensationUploadsDelayed.kind):
-        log.warning("checks_not_reported", reason=_NO_RIGHT)
+        log.warning("checks_not_reported", reason=_MISSING_PERMISSION_TEXT)
 
 
 def _as_line(text: str) -> str:
-    """Return a sentence that the message accepts, whatever path it names."""
-    return "".join(letter if letter.isprintable() else "?" for letter in text[:FAULT_LENGTH_MAX])
+    """Return a text as one printable line that fits the message, even if it contains an unusual path."""
+    return "".join(character if character.isprintable() else "?" for character in text[:FAULT_LENGTH_MAX])

@@ -23,10 +23,11 @@ from workers.server_common.watching import until_stopped_or_closed
 log = structlog.get_logger("pmp.web")
 
 _GRACE_SECONDS = 2
-_SILENT_SECONDS = 15.0
+_IDLE_SECONDS = 15.0
 _CONNECTIONS_MAX = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
-"""For each address. The others of the file descriptors are for the database and RabbitMQ, so that messages are still handled."""
+"""The limit for each server. The remaining file descriptors are for the database and RabbitMQ, so that workers keep running."""
 _reserved: dict[str, socket.socket] = {}
+_NOT_IDLE = object()
 
 
 class _Server(uvicorn.Server):
@@ -46,19 +47,24 @@ class _Protocol(H11Protocol):
         super().connection_made(transport)
         if len(self.connections) > _CONNECTIONS_MAX:
             transport.abort()
-        self._close_if_silent(object())
+        self._close_if_silent(_NOT_IDLE)
 
-    def _close_if_silent(self, last: object) -> None:
-        cycle: RequestResponseCycle | None = self.cycle  # none before the first request
+    def _close_if_silent(self, last_idle_cycle: object) -> None:
+        """Close the connection if it has been idle since the previous check. Otherwise, schedule the next check.
+
+        A cycle is uvicorn's object for one request, and is None before the first. If the same cycle is found idle twice, no
+        request has arrived in between.
+        """
+        cycle: RequestResponseCycle | None = self.cycle
         is_idle = cycle is None or cycle.response_complete
-        if is_idle and self.cycle is last:
+        if is_idle and self.cycle is last_idle_cycle:
             self.transport.close()
         elif not self.transport.is_closing():
-            self.loop.call_later(_SILENT_SECONDS, self._close_if_silent, self.cycle if is_idle else object())
+            self.loop.call_later(_IDLE_SECONDS, self._close_if_silent, self.cycle if is_idle else _NOT_IDLE)
 
 
 def _log_without_values(record: logging.LogRecord) -> bool:
-    """Log the place of an unexpected error. Its text may contain values, so nobody sees it."""
+    """Log only the type and stack frames of an unexpected error, because its text may contain patient data."""
     if record.exc_info and (error := record.exc_info[1]) is not None:
         log.error("request_failed", error=type(error).__name__, where=places(error))
         return False
@@ -68,7 +74,7 @@ def _log_without_values(record: logging.LogRecord) -> bool:
 logging.getLogger("uvicorn.error").addFilter(_log_without_values)
 
 
-def _listening(address: str) -> socket.socket:
+def _listen(address: str) -> socket.socket:
     host, _, port = address.rpartition(":")
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     return socket.create_server((host.strip("[]"), int(port)), family=family)
@@ -76,14 +82,17 @@ def _listening(address: str) -> socket.socket:
 
 @contextmanager
 def reserved(address: str) -> Iterator[str]:
-    """Keep other processes from an address until ``bound`` takes it or the block ends. Yield the address that is kept.
+    """Reserve a ``host:port`` until a server takes its socket or the block ends. Yield the address that was reserved.
 
-    If the port is taken, that is another port of the same host. If the host is not ours, nothing is kept, and ``bound`` says so.
+    If the port is in use, a free port of the same host is reserved instead. If the host is not ours, nothing is reserved, and the
+    failure is logged when the server starts.
     """
-    host, listening = address.rpartition(":")[0], None
-    for wanted in (address, f"{host}:0"):
+    host, _, _ = address.rpartition(":")
+    listening = None
+    for candidate in (address, f"{host}:0"):  # Port 0 lets the system choose.
         with suppress(OSError):
-            listening = listening or _listening(wanted)
+            listening = _listen(candidate)
+            break
     if listening is None:
         yield address
         return
@@ -97,11 +106,11 @@ def reserved(address: str) -> Iterator[str]:
 
 
 def bound(address: str, what: str) -> socket.socket | None:
-    """Return a socket for ``host:port``. Return None if the address is empty or taken, because messages matter more."""
+    """Return a listening socket for ``host:port``, or None if the address is empty or in use. Message processing must go on."""
     if not address:
         return None
     try:
-        return _reserved.pop(address, None) or _listening(address)
+        return _reserved.pop(address, None) or _listen(address)
     except OSError as error:
         log.warning(
             "address_not_opened", role=what, error=type(error).__name__, reason=f"{address} is taken or not ours"
@@ -121,10 +130,18 @@ async def serve(
     Raises:
         Transient: the socket was closed.
     """
+    certificate_file = None if isinstance(certificate, ssl.SSLContext) else certificate
     config = uvicorn.Config(
-        app, log_config=None, access_log=False, server_header=False, lifespan="off", ws="none", http=_Protocol,
-        timeout_graceful_shutdown=_GRACE_SECONDS, ssl_certfile=None if isinstance(certificate, ssl.SSLContext) else certificate,
-    )  # fmt: skip
+        app,
+        log_config=None,
+        access_log=False,
+        server_header=False,
+        lifespan="off",
+        ws="none",
+        http=_Protocol,
+        timeout_graceful_shutdown=_GRACE_SECONDS,
+        ssl_certfile=certificate_file,
+    )
     config.load()
     if isinstance(certificate, ssl.SSLContext):
         config.ssl = certificate
@@ -136,14 +153,14 @@ async def serve(
         server.should_exit = True
         await serving
         if stop.done():
-            stop.result()
+            stop.result()  # Raises if the socket was closed.
     finally:
         stop.cancel()
         listening.close()
 
 
 async def stay_ready(stopping: asyncio.Event, on_ready: Callable[[], None]) -> None:
-    """Tell systemd and the caller that a server is ready. Then send signs of life until the process stops."""
+    """Tell systemd and the caller that a server is ready. Then send watchdog heartbeats until the process stops."""
     notify("READY=1")
     on_ready()
     await show_life(stopping)

@@ -12,10 +12,15 @@ def load_templates(
     filters: Mapping[str, Callable[..., object]] | None = None,
     finalize: Callable[[object], object] | None = None,
 ) -> Environment:
-    """Return the package's templates. Everything is escaped, and a missing fact is an error."""
+    """Return the package's Jinja environment. Everything is escaped, and an undefined variable is an error."""
     environment = Environment(
-        loader=PackageLoader(package), autoescape=True, undefined=StrictUndefined, finalize=finalize, trim_blocks=True,
-        lstrip_blocks=True, auto_reload=False,
-    )  # fmt: skip
+        loader=PackageLoader(package),
+        autoescape=True,
+        undefined=StrictUndefined,
+        finalize=finalize,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        auto_reload=False,
+    )
     environment.filters.update(filters or {})
     return environment

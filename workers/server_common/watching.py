@@ -1,4 +1,7 @@
-"""End a process whose server has ended, and tell operators why."""
+"""Supervise servers: if one ends unexpectedly, report the cause to operators and stop the process, so that it is restarted.
+
+Throughout this module, ``stopping`` is the event that is set when the process begins to shut down.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +25,11 @@ Work = Coroutine[None, None, None]
 ReportEnd = Callable[[str], Awaitable[object]]
 
 _REPORT_SECONDS: Final = 10.0
-"""The restart matters more than the report."""
+"""The time limit for reporting the cause. The restart matters more than the report."""
 
 
 async def until_stopped_or_closed(listening: socket.socket, stopping: asyncio.Event) -> None:
-    """Return when the process stops. An event loop closes a listener after a fatal error, and tells no task.
+    """Return when the process stops. This polls, because the event loop closes a listener silently after a fatal error.
 
     Raises:
         Transient: the socket takes no connections any more.
@@ -46,7 +49,8 @@ def _is_listening(listening: socket.socket) -> bool:
 
 async def run_until(stopping: asyncio.Event, work: Work) -> None:
     """Run work, and cancel it when the process stops."""
-    task, stop = asyncio.create_task(work), asyncio.create_task(stopping.wait())
+    task = asyncio.create_task(work)
+    stop = asyncio.create_task(stopping.wait())
     try:
         done, _ = await asyncio.wait([task, stop], return_when=asyncio.FIRST_COMPLETED)
     finally:
@@ -58,7 +62,10 @@ async def run_until(stopping: asyncio.Event, work: Work) -> None:
 
 
 async def watched(what: str, work: Work, stopping: asyncio.Event, report_end: ReportEnd) -> None:
-    """Run work that must last until the process stops. If it ends earlier, log and report the cause, and raise it."""
+    """Run a coroutine that must last until the process stops. If it ends earlier, log and report the cause, and raise it.
+
+    The first argument names the server for operators. ``report_end`` gets the sentence that explains why it ended.
+    """
     task = asyncio.create_task(work)
     try:
         await asyncio.wait([task])
@@ -79,10 +86,10 @@ async def watched(what: str, work: Work, stopping: asyncio.Event, report_end: Re
 
 @asynccontextmanager
 async def watching(works: Mapping[str, Work], stopping: asyncio.Event, report_end: ReportEnd) -> AsyncIterator[None]:
-    """Run named works while the block runs, and then set ``stopping``.
+    """Run named coroutines while the block runs, and then set ``stopping``.
 
-    If one ends earlier, the process stops as at SIGTERM, so that its other roles finish their messages. The block then
-    raises the error of that work.
+    If one ends earlier, the process shuts down as on SIGTERM, so that its other roles finish their messages. The block then
+    raises that coroutine's error.
     """
 
     def stop_process(_: object) -> None:
@@ -90,7 +97,7 @@ async def watching(works: Mapping[str, Work], stopping: asyncio.Event, report_en
             stopping.set()
             signal.raise_signal(signal.SIGTERM)
 
-    tasks = [asyncio.create_task(watched(what, work, stopping, report_end)) for what, work in works.items()]
+    tasks = [asyncio.create_task(watched(name, work, stopping, report_end)) for name, work in works.items()]
     for task in tasks:
         task.add_done_callback(stop_process)
     try:

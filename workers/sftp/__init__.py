@@ -1,1 +1,1 @@
-"""The role `pmp sftp`: take pharmacies' files by SFTP, and publish them with each sender's broker user."""
+"""The role `pmp sftp`: receive pharmacies' files by SFTP, and publish them with each sender's RabbitMQ user."""

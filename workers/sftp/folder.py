@@ -1,7 +1,11 @@
-"""Show a client one folder, named after the state, into which it can only upload.
+"""Show an SFTP client one virtual folder, named after the US state, into which it can only upload.
 
-No path of a client reaches the disk. Some clients report success although ``close`` failed, so everything that can be
-refused is refused at ``open`` or ``write``.
+Uploads go to the spool, a directory in which they wait until the spool publisher (``courier``) has sent them to RabbitMQ. An
+``Upload`` is still being written, and an ``Entry`` has been closed. An entry with a temporary name, such as ``a.dat.part``, is
+not complete until the client renames it.
+
+No path from a client reaches the disk. Some clients report success even though ``close`` failed, so everything that can be
+rejected is rejected at ``open`` or ``write``.
 """
 
 from __future__ import annotations
@@ -28,7 +32,7 @@ log = structlog.get_logger("pmp.sftp")
 _NAME_CHARS_MAX: Final = 255
 """The workers keep no more of a file's name."""
 _NAMES_MAX: Final = 5000
-"""Submitted files that a connection still shows. A gateway may stay connected for months."""
+"""How many submitted files a connection still lists. A gateway may stay connected for months."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,9 +40,11 @@ class Intake:
     """What the folders of all clients share."""
 
     state: str
+    """The abbreviation of the US state, which is the name of the folder."""
     limits: Limits
     spool: Spool
     courier: Courier
+    """The spool publisher."""
     now: Callable[[], datetime]
 
 
@@ -60,14 +66,15 @@ class UploadFolder(asyncssh.SFTPServer):
         self._spool = intake.spool
         self._owner = owner
         self._submitted = submitted
-        self._open: dict[Upload, int] = {}
-        """The files that are being written, each with its largest size."""
-        self._held: set[str] = set()
+        self._size_limits: dict[Upload, int] = {}
+        """The uploads that are open for writing, each with its maximum size."""
+        self._reserved_ids: set[str] = set()
+        """The IDs of this session's temporary files. ``spool.held`` has those of all live sessions."""
         self.is_answering = False
-        """Whether a request of the client is being handled. Otherwise asyncssh calls on its own."""
+        """Whether a request of the client is being handled. Otherwise, a call comes from asyncssh's own cleanup."""
 
     async def open(self, path: bytes, pflags: int, _attrs: SFTPAttrs) -> Upload:
-        """Begin an upload, if it can be passed on."""
+        """Begin an upload, provided that RabbitMQ is available and accepts the client's user."""
         if not pflags & asyncssh.FXF_WRITE:
             self._refuse()
         name = self._file_name(path)
@@ -77,24 +84,26 @@ class UploadFolder(asyncssh.SFTPServer):
             raise SFTPFailure("The server cannot take files now. Try again later.") from None
         except PmpError:
             raise SFTPPermissionDenied("This login cannot send files. Ask the program's staff.") from None
-        earlier = self._unfinished().get(name)
-        if not pflags & asyncssh.FXF_TRUNC and (earlier or (pflags & asyncssh.FXF_APPEND and name in self._submitted)):
+        earlier = self._temporary_files().get(name)
+        appends_to_submitted = pflags & asyncssh.FXF_APPEND and name in self._submitted
+        if not pflags & asyncssh.FXF_TRUNC and (earlier or appends_to_submitted):
             raise SFTPFailure("An upload cannot be continued. Send the whole file again.")
         upload = self._spool.begin(self._owner, name)
-        self._open[upload] = self._intake.limits.file_unpacked_bytes_max
+        self._size_limits[upload] = self._intake.limits.file_unpacked_bytes_max
         self._submitted.pop(name, None)
         if earlier is not None:
             self._spool.remove(earlier)
         return upload
 
     def write(self, file_obj: object, offset: int, data: bytes) -> int:
-        """Write a part of a file. After one failure the file is never sent, although clients still close it."""
+        """Write a chunk of a file. After one failure the file is never sent, although clients still close it."""
         upload = cast(Upload, file_obj)
-        if offset == 0 and is_archive(data):  # It will not shrink any further.
-            self._open[upload] = self._intake.limits.file_bytes_max
-        had_failed, upload.has_failed = upload.has_failed, True
-        if max(offset + len(data), upload.size_bytes) > self._open[upload]:
-            raise SFTPFailure(f"The file has more than {self._open[upload]} bytes. Split it.")
+        if offset == 0 and is_archive(data):  # An archive cannot be compressed further, so the lower limit applies.
+            self._size_limits[upload] = self._intake.limits.file_bytes_max
+        had_failed = upload.has_failed
+        upload.has_failed = True  # This stays set if anything below raises.
+        if max(offset + len(data), upload.size_bytes) > self._size_limits[upload]:
+            raise SFTPFailure(f"The file has more than {self._size_limits[upload]} bytes. Split it.")
         if had_failed:
             raise SFTPFailure("An earlier part of this file was refused. Send the whole file again.")
         self._spool.write(upload, offset, data)
@@ -102,7 +111,7 @@ class UploadFolder(asyncssh.SFTPServer):
         return len(data)
 
     async def close(self, file_obj: object) -> None:
-        """Store a file before the answer. asyncssh also calls this when a session breaks, which completes nothing."""
+        """Store a file durably before replying. asyncssh also calls this when a session breaks, and then the file is dropped."""
         upload = cast(Upload, file_obj)
         try:
             if self.is_answering and upload.is_whole:
@@ -112,7 +121,7 @@ class UploadFolder(asyncssh.SFTPServer):
             log.error("upload_not_stored", where=self._owner.user, reason=error.strerror)
             raise
         finally:
-            self._open.pop(upload, None)
+            self._size_limits.pop(upload, None)
             self._spool.abandon(upload)
         log.warning("upload_broken", where=self._owner.user)
         if self.is_answering:
@@ -121,48 +130,48 @@ class UploadFolder(asyncssh.SFTPServer):
     async def rename(self, oldpath: bytes, newpath: bytes) -> None:
         """Rename a file. A temporary file that gets its final name is complete. A submitted one is not sent again."""
         old_name, new_name = self._file_name(oldpath), self._file_name(newpath)
-        if any(upload.name == old_name for upload in self._open):
+        if any(upload.name == old_name for upload in self._size_limits):
             raise SFTPFailure("Close the file before you rename it.")
-        if entry := self._unfinished().get(old_name):
-            self._hold(entry)
+        if entry := self._temporary_files().get(old_name):
+            self._reserve(entry)
             self._accept(await self._spool.rename(entry, new_name))
         elif old_name in self._submitted:
             self._submitted[new_name] = self._submitted.pop(old_name)
         else:
-            raise _no_such_file()
+            raise _no_such_file_error()
 
     posix_rename = rename
 
     def remove(self, path: bytes) -> None:
         """Delete a temporary file."""
         name = self._file_name(path)
-        if entry := self._unfinished().get(name):
+        if entry := self._temporary_files().get(name):
             self._spool.remove(entry)
         elif name in self._submitted:
             raise SFTPPermissionDenied("This file is submitted already. Send a correction or a void instead.")
         else:
-            raise _no_such_file()
+            raise _no_such_file_error()
 
     def mkdir(self, path: bytes, _attrs: SFTPAttrs) -> None:
-        """Succeed for the state's folder, which senders are used to making."""
-        if not self._is_state_folder(_normal(path)):
-            raise self._wrong_place()
+        """Succeed for the state's folder, because senders' scripts often create it first."""
+        if not self._is_state_folder(_normalize_path(path)):
+            raise self._wrong_folder_error()
 
     def realpath(self, path: bytes) -> bytes:
         """Return the absolute form of a path."""
-        return _normal(path)
+        return _normalize_path(path)
 
     def stat(self, path: bytes) -> SFTPAttrs:
         """Return the attributes of a folder, or of one of the client's own files."""
-        normal = _normal(path)
-        if normal == b"/" or self._is_state_folder(normal):
+        absolute_path = _normalize_path(path)
+        if absolute_path == b"/" or self._is_state_folder(absolute_path):
             return self._folder_attributes()
-        folder, name = posixpath.split(normal)
+        folder, name = posixpath.split(absolute_path)
         if not self._is_state_folder(folder):
-            raise SFTPNoSuchFile(self._wrong_place().reason)
-        if file := self._files().get(_as_text(name)):
+            raise SFTPNoSuchFile(self._wrong_folder_error().reason)
+        if file := self._visible_files().get(_decode_name(name)):
             return self._attributes(file)
-        raise _no_such_file()
+        raise _no_such_file_error()
 
     lstat = stat
 
@@ -172,66 +181,68 @@ class UploadFolder(asyncssh.SFTPServer):
 
     async def scandir(self, path: bytes) -> AsyncIterator[SFTPName[bytes]]:
         """List the state's folder, or the client's own files in it."""
-        normal = _normal(path)
-        if normal == b"/":
+        absolute_path = _normalize_path(path)
+        if absolute_path == b"/":
             yield SFTPName(self._intake.state.encode(), b"", self._folder_attributes())
-        elif self._is_state_folder(normal):
-            for name, file in self._files().items():
+        elif self._is_state_folder(absolute_path):
+            for name, file in self._visible_files().items():
                 yield SFTPName(name.encode(), b"", self._attributes(file))
         else:
-            raise SFTPNoSuchFile(self._wrong_place().reason)
+            raise SFTPNoSuchFile(self._wrong_folder_error().reason)
 
     def exit(self) -> None:
         """Delete what is still open, and leave the temporary files to the client's next session."""
-        for upload in self._open:
+        for upload in self._size_limits:
             self._spool.abandon(upload)
-        self._spool.held -= self._held
-        self._held.clear()
+        self._spool.held -= self._reserved_ids
+        self._reserved_ids.clear()
 
-    def _ignore(self, *_arguments: object, **_named: object) -> None:
+    def _ignore(self, *_arguments: object, **_keywords: object) -> None:
         """Accept times and permissions, which clients set after an upload."""
 
     setstat = lsetstat = fsetstat = fsync = _ignore
 
-    def _refuse(self, *_arguments: object, **_named: object) -> NoReturn:
+    def _refuse(self, *_arguments: object, **_keywords: object) -> NoReturn:
         raise SFTPPermissionDenied("This server only takes uploads.")
 
     # The base class works on the real disk. It maps every path first, so an operation that asyncssh adds is refused too.
     map_path = open56 = read = rmdir = readlink = symlink = link = lock = unlock = statvfs = fstatvfs = _refuse
 
     def _accept(self, entry: Entry) -> None:
+        """Submit a stored file. If it still has a temporary name, reserve it for this session instead."""
         if not entry.is_complete:
-            self._hold(entry)
+            self._reserve(entry)
             return
-        self._held.discard(entry.id)
+        self._reserved_ids.discard(entry.id)
         self._spool.held.discard(entry.id)
         self._submitted[entry.name] = entry
         if len(self._submitted) > _NAMES_MAX:
-            del self._submitted[next(iter(self._submitted))]
+            oldest_name = next(iter(self._submitted))
+            del self._submitted[oldest_name]
         self._intake.courier.wake(entry.owner.user)
 
-    def _hold(self, entry: Entry) -> None:
-        self._held.add(entry.id)
+    def _reserve(self, entry: Entry) -> None:
+        self._reserved_ids.add(entry.id)
         self._spool.held.add(entry.id)
 
-    def _unfinished(self) -> dict[str, Entry]:
-        """Return the owner's temporary files, without those of other live sessions. Of two with one name, ours counts."""
-        of_others = self._spool.held - self._held
-        found = [
+    def _temporary_files(self) -> dict[str, Entry]:
+        """Return the owner's temporary files, except those of other live sessions. Of two with one name, this session's wins."""
+        reserved_by_others = self._spool.held - self._reserved_ids
+        entries = [
             entry
             for entry in self._spool.entries()
-            if entry.owner == self._owner and not entry.is_complete and entry.id not in of_others
+            if entry.owner == self._owner and not entry.is_complete and entry.id not in reserved_by_others
         ]
-        return {entry.name: entry for entry in sorted(found, key=lambda entry: entry.id in self._held)}
+        return {entry.name: entry for entry in sorted(entries, key=lambda entry: entry.id in self._reserved_ids)}
 
-    def _files(self) -> dict[str, Entry | Upload]:
-        return {**self._submitted, **self._unfinished(), **{upload.name: upload for upload in self._open}}
+    def _visible_files(self) -> dict[str, Entry | Upload]:
+        return {**self._submitted, **self._temporary_files(), **{upload.name: upload for upload in self._size_limits}}
 
     def _file_name(self, path: bytes) -> str:
-        folder, raw_name = posixpath.split(_normal(path))
+        folder, raw_name = posixpath.split(_normalize_path(path))
         if not self._is_state_folder(folder):
-            raise self._wrong_place()
-        name = _as_text(raw_name)
+            raise self._wrong_folder_error()
+        name = _decode_name(raw_name)
         if len(name) > _NAME_CHARS_MAX or not name.isprintable():
             raise SFTPFailure(f"A file's name has at most {_NAME_CHARS_MAX} characters, all of them printable.")
         return name
@@ -239,7 +250,7 @@ class UploadFolder(asyncssh.SFTPServer):
     def _is_state_folder(self, normal_path: bytes) -> bool:
         return normal_path.upper() == f"/{self._intake.state}".encode().upper()
 
-    def _wrong_place(self) -> SFTPPermissionDenied:
+    def _wrong_folder_error(self) -> SFTPPermissionDenied:
         return SFTPPermissionDenied(f"Put files into the folder /{self._intake.state}. There is no other.")
 
     def _folder_attributes(self) -> SFTPAttrs:
@@ -251,12 +262,12 @@ class UploadFolder(asyncssh.SFTPServer):
         return SFTPAttrs(size=file.size_bytes, permissions=stat.S_IFREG | 0o600, atime=seconds, mtime=seconds)
 
 
-def _normal(path: bytes) -> bytes:
+def _normalize_path(path: bytes) -> bytes:
     """Return an absolute path without dots. The parent of the root is the root."""
     return posixpath.normpath(b"/" + path.lstrip(b"/"))
 
 
-def _as_text(name: bytes) -> str:
+def _decode_name(name: bytes) -> str:
     """Return a file's name. Older Windows clients do not write it in UTF-8."""
     try:
         return name.decode()
@@ -264,5 +275,5 @@ def _as_text(name: bytes) -> str:
         return name.decode("cp1252", "replace")
 
 
-def _no_such_file() -> SFTPNoSuchFile:
+def _no_such_file_error() -> SFTPNoSuchFile:
     return SFTPNoSuchFile("There is no such file. Submitted files leave the folder.")

@@ -1,4 +1,4 @@
-"""Read the server's host keys and the clients' public keys."""
+"""Read the SFTP server's host keys and the clients' public keys."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from messages.errors import Misconfigured
 from messages.files.syncing import write_whole
 
 _ECDSA = "ecdsa-sha2-nistp256"
-"""The only safe host key that JSch 0.1 knows. It checks RSA signatures only with SHA-1."""
+"""The only safe host key type that the Java client JSch 0.1 supports. It checks RSA signatures only with SHA-1."""
 
 
 def host_keys(file: Path) -> Sequence[asyncssh.SSHKey]:
-    """Return the private keys in a file. The first start makes it. If it has no ECDSA key, one is derived.
+    """Return the private keys in a file, which is created at the first start. If it has no ECDSA key, one is derived.
 
     Raises:
         Misconfigured: the file cannot be made or read.
@@ -33,14 +33,16 @@ def host_keys(file: Path) -> Sequence[asyncssh.SSHKey]:
         keys = []
     if not keys:
         raise Misconfigured(f"The file {file} (PMP_SFTP_HOST_KEY) must have private SSH keys without a passphrase.")
-    return keys if any(key.get_algorithm() == _ECDSA for key in keys) else [*keys, _derived_key(keys[0])]
+    if any(key.get_algorithm() == _ECDSA for key in keys):
+        return keys
+    return [*keys, _derive_ecdsa_key(keys[0])]
 
 
-def _derived_key(parent: asyncssh.SSHKey) -> asyncssh.SSHKey:
-    """Return an ECDSA key that follows from another. So the file may be read-only, and its copies and backups stay whole."""
+def _derive_ecdsa_key(parent: asyncssh.SSHKey) -> asyncssh.SSHKey:
+    """Derive an ECDSA key from another key. Nothing is stored, so the file may be read-only and its backups stay complete."""
     secret = hmac.digest(parent.export_private_key("pkcs8-der"), b"pmp sftp ecdsa host key", "sha256")
-    number = int.from_bytes(secret[:31]) + 1  # less than the curve's order
-    key = ec.derive_private_key(number, ec.SECP256R1())
+    private_value = int.from_bytes(secret[:31]) + 1  # less than the curve's order
+    key = ec.derive_private_key(private_value, ec.SECP256R1())
     return asyncssh.import_private_key(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
 
 
@@ -60,13 +62,17 @@ def public_key(text: str, login: str) -> asyncssh.SSHKey:
     Raises:
         Misconfigured: it is no public key, or a DSA key.
     """
-    where = f"PMP_SFTP_CLIENTS: a key of {login}"
+    error_prefix = f"PMP_SFTP_CLIENTS: a key of {login}"
     if "PRIVATE KEY" in text:
-        raise Misconfigured(f"{where} is a private key. Enter the public one, and let the sender make a new pair.")
+        raise Misconfigured(
+            f"{error_prefix} is a private key. Enter the public one, and let the sender make a new pair."
+        )
     try:
         key = asyncssh.import_public_key(text.lstrip("\ufeff").strip().encode() + b"\n")
     except ValueError:
-        raise Misconfigured(f"{where} is not a public key in the form of OpenSSH or RFC 4716.") from None
+        raise Misconfigured(f"{error_prefix} is not a public key in the form of OpenSSH or RFC 4716.") from None
     if key.get_algorithm() == "ssh-dss":
-        raise Misconfigured(f"{where} is a DSA key, which is not safe. Ask the sender for an ECDSA or Ed25519 key.")
+        raise Misconfigured(
+            f"{error_prefix} is a DSA key, which is not safe. Ask the sender for an ECDSA or Ed25519 key."
+        )
     return key

@@ -1,4 +1,8 @@
-"""Accept SSH connections, and log senders in by their broker password or by a key."""
+"""Accept SSH connections, and authenticate senders by their RabbitMQ password or by an SSH key.
+
+Uploads wait in a directory called the spool. The spool publisher (``intake.courier``) sends them to RabbitMQ with the sender's
+own user. A password login is that user itself, and a key login is mapped to a user in the settings.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +26,8 @@ from workers.sftp.spool import Entry, Owner
 
 log = structlog.get_logger("pmp.sftp")
 
-_LOGIN_ENDING: Final = "@prodpmpsftp"
-"""PMP Clearinghouse gives logins with this ending, and some gateways add it themselves."""
+_LOGIN_SUFFIX: Final = "@prodpmpsftp"
+"""The commercial service PMP Clearinghouse issues logins with this suffix, and some gateways add it themselves."""
 _LOGIN_SECONDS: Final = 60
 _KEEPALIVE_SECONDS: Final = 60
 """After three without an answer a connection is closed, so that a dead client's upload leaves the spool."""
@@ -41,8 +45,8 @@ class KeyClient:
 
 
 def login_of(user_name: str) -> str:
-    """Return a user name without the ending that means nothing here."""
-    return user_name[: -len(_LOGIN_ENDING)] if user_name.lower().endswith(_LOGIN_ENDING) else user_name
+    """Return a user name without the Clearinghouse suffix, which means nothing here."""
+    return user_name[: -len(_LOGIN_SUFFIX)] if user_name.lower().endswith(_LOGIN_SUFFIX) else user_name
 
 
 @dataclass(slots=True)
@@ -62,11 +66,13 @@ class _Client(asyncssh.SSHServer):
         self._connections = connections
         self._address = ""
         self._submitted: dict[str, Entry] = {}
+        """The files that this connection has submitted, by name. All its sessions share them."""
         self._password_logins: set[str] = set()
 
     def connection_made(self, conn: asyncssh.SSHServerConnection) -> None:
         self._connection = conn
-        self._address = (conn.get_extra_info("peername") or ("",))[0]
+        peer = conn.get_extra_info("peername")
+        self._address = peer[0] if peer else ""
         self._connections.open.add(conn)
         self._connections.by_address[self._address] += 1
         if (
@@ -104,12 +110,15 @@ class _Client(asyncssh.SSHServer):
 
     def validate_public_key(self, username: str, key: asyncssh.SSHKey) -> bool:
         client = self._clients.get(login_of(username))
-        return client is not None and any(key.public_data == known.public_data for known in client.keys)
+        return client is not None and any(
+            key.public_data == authorized_key.public_data for authorized_key in client.keys
+        )
 
     def session_requested(self) -> tuple[asyncssh.SSHServerChannel[bytes], SftpSession]:
-        # The name comes from the finished login. A client may offer others' names and public keys before.
+        # Use the name of the completed login. Before that, a client may offer other people's names and public keys.
         login = login_of(self._connection.get_extra_info("username"))
-        owner = Owner(login, login if login in self._password_logins else self._clients[login].user)
+        broker_user = login if login in self._password_logins else self._clients[login].user
+        owner = Owner(login, broker_user)
         channel = self._connection.create_server_channel(encoding=None)
         return channel, SftpSession(UploadFolder(channel, self._intake, owner, self._submitted))
 
@@ -118,7 +127,7 @@ class _Client(asyncssh.SSHServer):
 async def listening_for_uploads(
     listening: socket.socket, intake: Intake, host_keys: Sequence[asyncssh.SSHKey], clients: Mapping[str, KeyClient]
 ) -> AsyncIterator[None]:
-    """Serve SFTP on a socket while the block runs. At its end, uploads that are under way break."""
+    """Serve SFTP on a socket while the block runs. When it ends, uploads in progress are aborted."""
     logging.getLogger("asyncssh").setLevel(logging.CRITICAL)  # Its lines have the names of files.
     connections = _Connections()
     acceptor = await asyncssh.listen(

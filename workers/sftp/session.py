@@ -1,4 +1,7 @@
-"""Run an SSH session that offers only SFTP, and that can tell a client's ``close`` from asyncssh's own."""
+"""Run an SSH session that offers only SFTP, and that distinguishes a client's ``close`` from asyncssh's own cleanup.
+
+The ``UploadFolder`` implements the SFTP operations. It submits a file only if the client itself has closed it.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,12 @@ _SFTP_VERSION: Final = 3
 """The version of OpenSSH, which every client speaks."""
 
 
-class _Requests(SFTPServerHandler):
-    """Tells the folder when it is answering the client.
+class _RequestHandler(SFTPServerHandler):
+    """Tells the folder when it is handling a request of the client.
 
-    asyncssh closes the open files when a session ends, through the same method as a client. The channel's state does not show
-    which it is: if OpenSSH's ``sftp`` is killed, its ``ssh`` ends the input in good order and the channel stays open. Should
-    asyncssh stop calling this private method, every upload fails and none is sent by halves.
+    When a session ends, asyncssh closes the open files through the same method that a client's request calls. The channel's state
+    does not distinguish the two: if OpenSSH's ``sftp`` is killed, its ``ssh`` ends the input cleanly and the channel stays open.
+    If asyncssh ever stops calling this private method, every upload will fail, and no partial file will be sent.
     """
 
     def __init__(
@@ -54,15 +57,15 @@ class SftpSession(SSHServerStreamSession[bytes]):
 
     async def _serve(self) -> None:
         channel = self._folder.channel
-        writer = _Answers(self, channel)
+        writer = _ResponseWriter(self, channel)
         try:
-            await _Requests(self._folder, asyncssh.SSHReader(self, channel), writer).run()
+            await _RequestHandler(self._folder, asyncssh.SSHReader(self, channel), writer).run()
         finally:
             self._folder.exit()
             channel.close()
 
 
-class _Answers(asyncssh.SSHWriter[bytes]):
+class _ResponseWriter(asyncssh.SSHWriter[bytes]):
     """Ends a session with the exit status 0. Without one, OpenSSH's ``scp`` reports a failure after a good upload."""
 
     def close(self) -> None:

@@ -1,7 +1,9 @@
-"""Keep uploads on disk until RabbitMQ has confirmed them.
+"""The SFTP spool: a directory that keeps uploads until RabbitMQ has confirmed them.
 
-An upload is two files with a random name: ``ID.data`` has the bytes, and ``ID.json`` the sender and the client's file name.
-Writing ``ID.json`` is the commit. Bytes without it are from a broken upload, and are deleted at the next start.
+An upload is two files with a random name: ``ID.data`` has the bytes, and the record ``ID.json`` has the sender and the client's
+file name. Writing the record is the commit. Data without a record is from a broken upload, and is deleted at the next start.
+
+An entry is complete unless it has a temporary name, such as ``a.dat.part``, which the client is going to change.
 """
 
 from __future__ import annotations
@@ -27,8 +29,8 @@ from messages.files.syncing import sync, write_whole
 from messages.files.uploads import is_unfinished
 from workers.infrastructure.disks import lack_of_space
 
-_COMPLETE_LATE: Final = timedelta(minutes=15)
-_UNFINISHED_LATE: Final = timedelta(days=1)
+_COMPLETE_LATE_AFTER: Final = timedelta(minutes=15)
+_UNFINISHED_LATE_AFTER: Final = timedelta(days=1)
 _FILES_PER_USER_MAX: Final = 2000
 """More than a chain with a file for each store sends in a night."""
 _OPEN_PER_USER_MAX: Final = 100
@@ -36,7 +38,9 @@ _OPEN_PER_USER_MAX: Final = 100
 _DISK_RESERVE_BYTES: Final = 64 * 1024**2
 """Stays free for the commits. Some clients ignore an error at ``close``, so the disk must not fill up just then."""
 _PIECES_MAX: Final = 1000
-"""Parts of a file that came before their turn. Clients have up to 64 writes under way."""
+"""The most disjoint byte ranges of an upload. Writes arrive out of order, because clients have up to 64 in flight."""
+_UPLOAD_FILES: Final = "[0-9a-f]" * 32 + ".*"
+"""The glob pattern of files that are named after an upload's ID, which is a UUID in hexadecimal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,8 +69,8 @@ class Entry:
         return not is_unfinished(self.name)
 
     def is_late(self, now: datetime) -> bool:
-        """Return whether it has waited so long that it needs a person."""
-        return now - self.stored_at >= (_COMPLETE_LATE if self.is_complete else _UNFINISHED_LATE)
+        """Return whether it has waited long enough for an operator alert."""
+        return now - self.stored_at >= (_COMPLETE_LATE_AFTER if self.is_complete else _UNFINISHED_LATE_AFTER)
 
 
 _RECORD: Final = TypeAdapter(Entry)
@@ -83,7 +87,7 @@ class Upload:
     size_bytes: int = 0
     has_failed: bool = False
     pieces: list[tuple[int, int]] = field(default_factory=list)
-    """The ranges that were written, merged and sorted."""
+    """The byte ranges that were written, as (start, end), merged and sorted."""
 
     @property
     def is_whole(self) -> bool:
@@ -91,10 +95,17 @@ class Upload:
         return not self.has_failed and self.pieces in ([], [(0, self.size_bytes)])
 
     def note_written(self, start: int, end: int) -> None:
-        """Add a range to those that were written."""
-        touching = [(start, end), *(piece for piece in self.pieces if piece[0] <= end and start <= piece[1])]
-        merged = (min(piece[0] for piece in touching), max(piece[1] for piece in touching))
-        self.pieces = sorted([merged, *(piece for piece in self.pieces if piece[0] > end or start > piece[1])])
+        """Add a byte range to those that were written, and merge it with the ranges that it touches."""
+        separate = []
+        merged_start = start
+        merged_end = end
+        for piece_start, piece_end in self.pieces:
+            if piece_start <= end and start <= piece_end:
+                merged_start = min(merged_start, piece_start)
+                merged_end = max(merged_end, piece_end)
+            else:
+                separate.append((piece_start, piece_end))
+        self.pieces = sorted([(merged_start, merged_end), *separate])
 
 
 def entries_in(folder: Path) -> list[Entry]:
@@ -117,7 +128,7 @@ def entries_in(folder: Path) -> list[Entry]:
 
 @contextmanager
 def opened_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> Iterator[Spool]:
-    """Provide the spool to this process alone, without the remains of broken uploads.
+    """Lock the spool for this process, delete the remains of broken uploads, and yield it.
 
     Raises:
         Misconfigured: the folder cannot be used, or another process has it.
@@ -135,8 +146,10 @@ def opened_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> I
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise Misconfigured(f"Another process uses {folder} (PMP_SFTP_SPOOL). Each needs its own.") from None
-        for file in folder.glob("[0-9a-f]" * 32 + ".*"):
-            if file.suffix == ".new" or (file.suffix == ".data" and not file.with_suffix(".json").exists()):
+        for file in folder.glob(_UPLOAD_FILES):
+            is_unfinished_record = file.suffix == ".new"
+            is_uncommitted_data = file.suffix == ".data" and not file.with_suffix(".json").exists()
+            if is_unfinished_record or is_uncommitted_data:
                 file.unlink()
         yield Spool(folder, bytes_max, now)
 
@@ -149,12 +162,12 @@ class Spool:
         self._bytes_max = bytes_max
         self._now = now
         self._entries = {entry.id: entry for entry in entries_in(folder)}
-        self._open: set[Upload] = set()
+        self._open_uploads: set[Upload] = set()
         self._used_bytes = Counter[str]()
         for entry in self._entries.values():
             self._used_bytes[entry.owner.user] += entry.size_bytes
         self._refused_bytes: dict[str, int] = {}
-        """For each broker user, how large its last upload without room would have been."""
+        """For each broker user, how large the last upload that was rejected for lack of space would have been."""
         self.held: set[str] = set()
         """The ids of temporary files whose client is still connected. Only that client may rename or replace them."""
 
@@ -168,15 +181,15 @@ class Spool:
         Raises:
             OSError: there is no room.
         """
-        open_count = sum(upload.owner.user == owner.user for upload in self._open)
-        kept_count = sum(entry.owner.user == owner.user for entry in self._entries.values())
-        if open_count >= _OPEN_PER_USER_MAX or kept_count >= _FILES_PER_USER_MAX:
+        open_count = sum(upload.owner.user == owner.user for upload in self._open_uploads)
+        waiting_count = sum(entry.owner.user == owner.user for entry in self._entries.values())
+        if open_count >= _OPEN_PER_USER_MAX or waiting_count >= _FILES_PER_USER_MAX:
             raise OSError(errno.EDQUOT, "Too many of your files are open or waiting. Try again later.")
-        self._need_room(owner, 1, written_bytes=0)
+        self._require_space(owner, 1, written_bytes=0)
         upload_id = uuid.uuid4().hex
-        descriptor = os.open(self._data(upload_id), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        descriptor = os.open(self._data_path(upload_id), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         upload = Upload(upload_id, owner, name, descriptor)
-        self._open.add(upload)
+        self._open_uploads.add(upload)
         return upload
 
     def write(self, upload: Upload, offset: int, data: bytes) -> None:
@@ -190,11 +203,11 @@ class Spool:
         if len(upload.pieces) >= _PIECES_MAX:
             raise OSError(errno.EINVAL, "The file has too many gaps. Send it from its beginning.")
         added_bytes = max(0, offset + len(data) - upload.size_bytes)
-        self._need_room(upload.owner, added_bytes, written_bytes=upload.size_bytes)
+        self._require_space(upload.owner, added_bytes, written_bytes=upload.size_bytes)
         upload.size_bytes += added_bytes
         self._used_bytes[upload.owner.user] += added_bytes
         if os.pwrite(upload.descriptor, data, offset) < len(data):
-            raise _full()
+            raise _no_space_error()
         upload.note_written(offset, offset + len(data))
 
     async def commit(self, upload: Upload) -> Entry:
@@ -202,14 +215,14 @@ class Spool:
         entry = Entry(upload.id, upload.owner, upload.name, upload.size_bytes, self._now(), f"upload-{upload.id}")
         await asyncio.to_thread(os.fsync, upload.descriptor)
         await self._store(entry)
-        self._open.remove(upload)
+        self._open_uploads.remove(upload)
         os.close(upload.descriptor)
         return entry
 
     def abandon(self, upload: Upload) -> None:
         """Delete an upload, unless it was committed."""
-        if upload in self._open:
-            self._open.remove(upload)
+        if upload in self._open_uploads:
+            self._open_uploads.remove(upload)
             os.close(upload.descriptor)
             self._delete(upload)
 
@@ -225,7 +238,7 @@ class Spool:
         Raises:
             OSError: they cannot be read, or are not all there.
         """
-        content = self._data(entry.id).read_bytes()
+        content = self._data_path(entry.id).read_bytes()
         if len(content) != entry.size_bytes:
             raise OSError(errno.EIO, "The file in the spool has changed its size.")
         return content
@@ -236,9 +249,9 @@ class Spool:
             self._delete(entry)
 
     def forget_removed(self) -> None:
-        """Forget the uploads whose record an operator has deleted."""
+        """Drop the uploads whose record an operator has deleted from the directory."""
         for entry in self.entries():
-            if not self._record(entry.id).exists():
+            if not self._record_path(entry.id).exists():
                 self.remove(entry)
 
     def why_unusable(self) -> str | None:
@@ -248,21 +261,22 @@ class Spool:
         return f"The folder {self._folder} (PMP_SFTP_SPOOL) is gone, or cannot be written"
 
     async def lack_of_room(self) -> str | None:
-        """Return a sentence if the disk is nearly full, or if an upload that was refused would still not fit."""
-        refused = self._refused_bytes.items()
-        causes = {user: cause for user, size_bytes in refused if (cause := self._why_no_room(user, size_bytes))}
-        self._refused_bytes = {user: self._refused_bytes[user] for user in causes}
-        return await asyncio.to_thread(lack_of_space, self._folder, "the SFTP spool") or next(
-            iter(causes.values()), None
-        )
+        """Return an alert text if the disk is nearly full, or if an upload that was rejected would still not fit."""
+        reasons_by_user = {}
+        for user, size_bytes in self._refused_bytes.items():
+            if reason := self._explain_lack_of_space(user, size_bytes):
+                reasons_by_user[user] = reason
+        self._refused_bytes = {user: self._refused_bytes[user] for user in reasons_by_user}
+        disk_warning = await asyncio.to_thread(lack_of_space, self._folder, "the SFTP spool")
+        return disk_warning or next(iter(reasons_by_user.values()), None)
 
     @property
     def is_reported(self) -> bool:
-        """Whether operators were told of late uploads. It is kept on disk, so that a new process can take that back."""
+        """Whether a problem was reported to operators. The flag is on disk, so that a new process can clear the alert."""
         return (self._folder / "reported").exists()
 
     def note_reported(self, is_reported: bool) -> None:
-        """Store whether operators were told of late uploads."""
+        """Store whether a problem was reported to operators."""
         if is_reported:
             (self._folder / "reported").touch()
         else:
@@ -270,20 +284,20 @@ class Spool:
 
     async def _store(self, entry: Entry) -> None:
         record = _RECORD.dump_json(entry)
-        await asyncio.to_thread(write_whole, self._record(entry.id), record, prefix=f"{entry.id}.", suffix=".new")
+        await asyncio.to_thread(write_whole, self._record_path(entry.id), record, prefix=f"{entry.id}.", suffix=".new")
         self._entries[entry.id] = entry
 
     def _delete(self, file: Entry | Upload) -> None:
         self._used_bytes[file.owner.user] -= file.size_bytes
-        self._record(file.id).unlink(missing_ok=True)
-        self._data(file.id).unlink(missing_ok=True)
+        self._record_path(file.id).unlink(missing_ok=True)
+        self._data_path(file.id).unlink(missing_ok=True)
 
-    def _need_room(self, owner: Owner, size_bytes: int, *, written_bytes: int) -> None:
-        if self._why_no_room(owner.user, size_bytes):
+    def _require_space(self, owner: Owner, size_bytes: int, *, written_bytes: int) -> None:
+        if self._explain_lack_of_space(owner.user, size_bytes):
             self._refused_bytes[owner.user] = written_bytes + size_bytes
-            raise _full()
+            raise _no_space_error()
 
-    def _why_no_room(self, user: str, size_bytes: int) -> str | None:
+    def _explain_lack_of_space(self, user: str, size_bytes: int) -> str | None:
         if self._used_bytes.total() + size_bytes > self._bytes_max:
             return "The SFTP spool refuses uploads, because it has reached PMP_SFTP_SPOOL_BYTES_MAX"
         if self._used_bytes[user] + size_bytes > self._bytes_max // 2:
@@ -292,12 +306,12 @@ class Spool:
             return f"The disk of the SFTP spool is full: {self._folder}"
         return None
 
-    def _data(self, upload_id: str) -> Path:
+    def _data_path(self, upload_id: str) -> Path:
         return self._folder / f"{upload_id}.data"
 
-    def _record(self, upload_id: str) -> Path:
+    def _record_path(self, upload_id: str) -> Path:
         return self._folder / f"{upload_id}.json"
 
 
-def _full() -> OSError:
+def _no_space_error() -> OSError:
     return OSError(errno.ENOSPC, "The server has no room for this file now. Try again later.")

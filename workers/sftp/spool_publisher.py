@@ -1,4 +1,8 @@
-"""Publish the spool's complete files, each with its sender's broker user, and report those that wait too long."""
+"""Publish the spool's complete files, each with its sender's RabbitMQ user, and report those that wait too long.
+
+The spool is the directory in which SFTP uploads wait, and an ``Entry`` is one of them. An entry is complete unless it has a
+temporary name that the client is going to change. The files have dispensation records in the ASAP format.
+"""
 
 from __future__ import annotations
 
@@ -23,20 +27,20 @@ from workers.sftp.spool import Entry, Spool
 
 log = structlog.get_logger("pmp.sftp")
 
-_LOOK_SECONDS: Final = 5.0
-_UNSENDABLE_AGAIN: Final = timedelta(minutes=5)
+_POLL_SECONDS: Final = 5.0
+_UNSENDABLE_RETRY_DELAY: Final = timedelta(minutes=5)
 """A file that is unreadable or too large for RabbitMQ takes seconds to try, and only a person can change that."""
 _SENDING_MAX: Final = 4
 """Files that are in memory at the same time, each with up to 96 MiB."""
 
 
 class Courier:
-    """Sends each broker user's files in the order of their completion. One user's trouble holds up no other.
+    """The spool publisher. It sends each user's files in the order of their completion. One user's failure blocks no other.
 
     Args:
         spool: the files.
         logins: the connections to RabbitMQ.
-        passwords: of the broker users in the settings. Others are known from their next login, and never stored.
+        passwords: those of the broker users in the settings. Others are learned at their next login, and never stored on disk.
         reporter: the server's own broker user, which tells the workers of late files and a full spool.
         now: the clock.
     """
@@ -52,10 +56,10 @@ class Courier:
         self._spool = spool
         self._logins = logins
         self._passwords = dict(passwords)
-        self._reports = Reports(reporter, now, is_reported=spool.is_reported, note_reported=spool.note_reported)
+        self._health_reporter = Reports(reporter, now, is_reported=spool.is_reported, note_reported=spool.note_reported)
         self._now = now
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self._sending = asyncio.Semaphore(_SENDING_MAX)
+        self._send_slots = asyncio.Semaphore(_SENDING_MAX)
         self._unsendable_until: dict[str, datetime] = {}
 
     async def log_in(self, user: str, password: str, address: str) -> None:
@@ -66,7 +70,7 @@ class Courier:
 
     async def connection_of(self, user: str) -> Publisher:
         """Return the open connection of a user who has logged in. Raises as ``BrokerLogins.publisher``."""
-        # A password that has changed is no guess, so it does not count against the client's address.
+        # A changed password is not a guess, so a pseudo-address keeps it from counting against the client's IP address.
         return await self._logins.connection_of(user, self._passwords[user], f"spool of {user}")
 
     def wake(self, user: str) -> None:
@@ -75,14 +79,14 @@ class Courier:
             self._tasks[user] = asyncio.create_task(self._send_all(user))
 
     async def run(self, pause: Callable[[float], Awaitable[None]] = asyncio.sleep) -> None:
-        """Try the waiting files again and again, until this is cancelled."""
+        """Retry the waiting files periodically, until this task is canceled."""
         try:
             while True:
                 try:
                     await self.look()
                 except Exception as error:  # noqa: BLE001 - a failing disk must not end the retries for good
                     log.error("spool_not_checked", error=type(error).__name__, where=places(error))
-                await pause(_LOOK_SECONDS)
+                await pause(_POLL_SECONDS)
         finally:
             for task in self._tasks.values():
                 task.cancel()
@@ -94,59 +98,66 @@ class Courier:
             await asyncio.wait_for(asyncio.gather(*self._tasks.values()), timeout_seconds)
 
     async def look(self) -> None:
-        """Try the waiting files once, and report the late ones and a lack of room."""
-        if folder_fault := self._spool.why_unusable():
-            await self._reports.note(server_fault=folder_fault)
+        """Start sending the waiting files, and report late files and a lack of space."""
+        if folder_failure := self._spool.why_unusable():
+            await self._health_reporter.note(server_fault=folder_failure)
             return
         self._spool.forget_removed()
-        entries, now = self._spool.entries(), self._now()
-        self._unsendable_until = {key: until for key, until in self._unsendable_until.items() if until > now}
+        entries = self._spool.entries()
+        now = self._now()
+        self._unsendable_until = {entry_id: until for entry_id, until in self._unsendable_until.items() if until > now}
         for user in {entry.owner.user for entry in entries if entry.is_complete}:
             self.wake(user)
-        late = [entry.is_complete for entry in entries if entry.is_late(now)]
-        disk_fault = await self._spool.lack_of_room()
-        await self._reports.note(
-            complete_files=late.count(True),
-            unfinished_files=late.count(False),
-            disk_fault=disk_fault,
+        late_complete = [entry for entry in entries if entry.is_late(now) and entry.is_complete]
+        late_unfinished = [entry for entry in entries if entry.is_late(now) and not entry.is_complete]
+        disk_failure = await self._spool.lack_of_room()
+        await self._health_reporter.note(
+            complete_files=len(late_complete),
+            unfinished_files=len(late_unfinished),
+            disk_fault=disk_failure,
             server_fault=None,
         )
 
     async def report_end(self, cause: str) -> None:
-        """Tell the workers why the server is ending by itself."""
-        await self._reports.note(end_cause=cause)
+        """Tell the workers why the server is ending unexpectedly."""
+        await self._health_reporter.note(end_cause=cause)
 
     async def _send_all(self, user: str) -> None:
         try:
-            while entry := next((entry for entry in self._spool.entries() if self._is_due(entry, user)), None):
+            while entry := self._find_next_entry(user):
                 await self._send(entry, await self.connection_of(user))
         except PmpError as error:
             log.warning("upload_not_sent", where=user, reason=str(error))
         except Exception as error:  # noqa: BLE001 - the files stay, and other users' files must go on
             log.error("upload_not_sent", error=type(error).__name__, where=places(error))
 
-    def _is_due(self, entry: Entry, user: str) -> bool:
-        return entry.owner.user == user and entry.is_complete and entry.id not in self._unsendable_until
+    def _find_next_entry(self, user: str) -> Entry | None:
+        """Return the user's oldest file that can be sent now."""
+        for entry in self._spool.entries():
+            if entry.owner.user == user and entry.is_complete and entry.id not in self._unsendable_until:
+                return entry
+        return None
 
     async def _send(self, entry: Entry, publisher: Publisher) -> None:
         try:
-            async with self._sending:
-                wire, encoding, message_id = await asyncio.to_thread(self._packed, entry)
+            async with self._send_slots:
+                body, encoding, message_id = await asyncio.to_thread(self._encode_upload, entry)
                 await publisher.publish_body(
                     DispensationFileSubmitted.kind,
-                    wire,
+                    body,
                     content_type=ASAP,
                     content_encoding=encoding,
                     message_id=message_id,
                     file_name=entry.name,
                 )
         except (Malformed, OSError) as error:
-            self._unsendable_until[entry.id] = self._now() + _UNSENDABLE_AGAIN
+            self._unsendable_until[entry.id] = self._now() + _UNSENDABLE_RETRY_DELAY
             log.error("upload_not_sent", where=entry.id, reason=str(error))
         else:
             self._spool.remove(entry)
             log.info("upload_sent", message_id=message_id)
 
-    def _packed(self, entry: Entry) -> tuple[bytes, str | None, str]:
-        wire, encoding = wire_form(self._spool.read(entry))
-        return wire, encoding, entry.message_id or message_id_of(entry.name, wire)
+    def _encode_upload(self, entry: Entry) -> tuple[bytes, str | None, str]:
+        """Return the body, content encoding and message ID. Entries of release 0.4.0 have no ID, and get a content hash."""
+        body, encoding = wire_form(self._spool.read(entry))
+        return body, encoding, entry.message_id or message_id_of(entry.name, body)

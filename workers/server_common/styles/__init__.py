@@ -12,11 +12,11 @@ from notifier.styles import theme
 
 
 def stylesheet_route(package: str, path: str) -> Route:
-    """Return the route of a file such as ``static/portal.css``. It must stand before the mount of that folder."""
-    parts = (files(__name__) / "site.css", files(package) / path)
-    rules = theme() + "".join(part.read_text(encoding="utf-8") for part in parts)
+    """Return the route of a file such as ``static/portal.css``. It must come before the mount of that folder."""
+    stylesheets = (files(__name__) / "site.css", files(package) / path)
+    rules = theme() + "".join(stylesheet.read_text(encoding="utf-8") for stylesheet in stylesheets)
 
-    async def answer(_: Request) -> Response:
+    async def send_stylesheet(_: Request) -> Response:
         return Response(rules, media_type="text/css")
 
-    return Route(f"/{path}", answer)
+    return Route(f"/{path}", send_stylesheet)
