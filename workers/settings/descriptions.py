@@ -1,4 +1,4 @@
-"""Show settings to people: their values, where they come from and what they mean, without secrets."""
+"""Describe the settings for `pmp settings` and the docs: their values, sources and meanings, without secrets."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _SECRETS = (
 
 @dataclass(frozen=True, slots=True)
 class Described:
-    """One setting as people see it. Of a secret they only see that it is set."""
+    """One setting as it is displayed. A secret shows only that it is set."""
 
     name: str
     value: str
@@ -42,36 +42,38 @@ class Described:
 
 
 def fields() -> Mapping[str, FieldInfo]:
-    """Return the settings in the order in which people read them: the web addresses last."""
+    """Return the settings in display order, with those of the web servers last."""
     all_fields = Settings.model_fields
-    return dict(sorted(all_fields.items(), key=lambda one: one[0] in WebSettings.model_fields))
+    names = sorted(all_fields, key=lambda name: name in WebSettings.model_fields)
+    return {name: all_fields[name] for name in names}
 
 
 def described(settings: Settings) -> Sequence[Described]:
-    """Return all settings, also those of the programme's policy."""
-    file = read_file(settings_file())
+    """Return all settings. The setting ``programme``, which has the program's policy, is expanded into its fields."""
+    file_values = read_file(settings_file())
     rows = []
     for name, info in fields().items():
         if name != "programme":
             value = shown(name, getattr(settings, name))
-            rows.append(Described(f"PMP_{name.upper()}", value, origin((name,), file), info.description or ""))
+            rows.append(Described(f"PMP_{name.upper()}", value, origin((name,), file_values), info.description or ""))
     for name, info in Policy.model_fields.items():
-        variable, value = f"PMP_PROGRAMME__{name.upper()}", shown(name, getattr(settings.programme, name))
-        rows.append(Described(variable, value, origin(("programme", name), file), info.description or ""))
+        variable = f"PMP_PROGRAMME__{name.upper()}"
+        value = shown(name, getattr(settings.programme, name))
+        rows.append(Described(variable, value, origin(("programme", name), file_values), info.description or ""))
     return rows
 
 
 def shown(name: str, value: object) -> str:
-    """Return the value as one writes it into a variable: lists and tables are JSON."""
+    """Format a value as it would be written in an environment variable: lists and tables are JSON. Secrets are hidden."""
     if name in _SECRETS:
-        return _hidden(name, value.get_secret_value() if isinstance(value, SecretStr) else value)
-    plain = to_jsonable_python(sorted(value) if isinstance(value, frozenset) else value)
-    if plain is None or isinstance(plain, str):
-        return plain or ""
-    return json.dumps(plain, ensure_ascii=False)
+        return _describe_secret(name, value.get_secret_value() if isinstance(value, SecretStr) else value)
+    json_value = to_jsonable_python(sorted(value) if isinstance(value, frozenset) else value)
+    if json_value is None or isinstance(json_value, str):
+        return json_value or ""
+    return json.dumps(json_value, ensure_ascii=False)
 
 
-def _hidden(name: str, secret: object) -> str:
+def _describe_secret(name: str, secret: object) -> str:
     """Return what is not secret: the host of an address, the ids of keys, or that something is set."""
     if not secret:
         return "not set"

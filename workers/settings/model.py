@@ -1,4 +1,8 @@
-"""Read all settings once, from the variables ``PMP_…`` and an optional file. All errors are reported together."""
+"""Read all settings once, from the environment variables ``PMP_…`` and an optional file. All errors are reported together.
+
+Rule numbers refer to the program's business rules. Sealing keys are the private keys with which the workers decrypt secrets that
+clients have encrypted (sealed) for them.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +33,12 @@ from workers.settings.web import WebSettings
 
 _AUDIT_KEY_CHARS_MIN = 16
 """A person with access to the database could guess a shorter key."""
+_KEY_BYTES = 32
+_BLAKE2B_KEY_BYTES_MAX = 64
 
 
 class Settings(WebSettings):
-    """The settings of a site. Variables beat the TOML file (``PMP_SETTINGS_FILE``), and the file beats the defaults."""
+    """The settings of a site. Variables override the TOML file (``PMP_SETTINGS_FILE``), which overrides the defaults."""
 
     model_config = SettingsConfigDict(
         env_prefix="PMP_", env_nested_delimiter="__", frozen=True, extra="forbid", hide_input_in_errors=True
@@ -40,23 +46,25 @@ class Settings(WebSettings):
 
     unverified_hosts: tuple[str, ...] = Field(
         (),
-        description="Other machines that need no verified TLS (rule 63), such as a container beside this one.",
+        description="Other machines that are exempt from verified TLS (rule 63), such as a container beside this one.",
     )
     amqp_url: SecretStr = Field(
         SecretStr(""),
-        description="Address of RabbitMQ, such as amqps://user:password@broker/pmp. If empty, a private broker is started.",
+        description="The URL of RabbitMQ, such as amqps://user:password@broker/pmp. If empty, a local development "
+        "broker is started.",
     )
     management_url: SecretStr = Field(
         SecretStr(""),
-        description="Address of RabbitMQ's management API. It is needed for policies, queue lengths and `pmp doctor`.",
+        description="The URL of RabbitMQ's management API. It is needed for policies, queue lengths and `pmp doctor`.",
     )
     store: SecretStr = Field(
-        SecretStr(".local/pmp.db"), description="A SQLite file, or postgresql://user:password@host/database."
+        SecretStr(".local/pmp.db"),
+        description="The database: a SQLite file, or postgresql://user:password@host/database.",
     )
     transport: Literal["folder", "smtp"] = Field(
-        "folder", description="Where e-mails go: a folder of .eml files, or a mail server."
+        "folder", description="Where emails go: a folder of .eml files, or a mail server."
     )
-    mail_folder: Path = Field(Path(".local/mail"), description="The folder for e-mails if the transport is 'folder'.")
+    mail_folder: Path = Field(Path(".local/mail"), description="The folder for emails if the transport is 'folder'.")
     smtp_host: str = Field("localhost", description="The mail server.")
     smtp_port: int = Field(25, ge=1, le=65535, description="The port of the mail server.")
     smtp_tls: Literal["none", "starttls", "tls"] = Field(
@@ -68,66 +76,78 @@ class Settings(WebSettings):
         description="A PEM file with the certificates to trust for the mail server. It replaces those of the system.",
     )
     smtp_local_hostname: str = Field(
-        "", description="The name that this machine gives to the mail server (EHLO). If empty, its own name."
+        "", description="The name that this machine sends to the mail server in EHLO. If empty, its host name is used."
     )
-    smtp_username: str = Field("", description="The login at the mail server. If empty, there is no login.")
-    smtp_password: SecretStr = Field(SecretStr(""), description="The password at the mail server.")
+    smtp_username: str = Field("", description="The user name for the mail server. If empty, there is no login.")
+    smtp_password: SecretStr = Field(SecretStr(""), description="The password for the mail server.")
     smtp_oauth_token_url: str = Field(
         "", description="Where to get OAuth 2 tokens for the mail server. If set, they replace the password (XOAUTH2)."
     )
-    smtp_oauth_client_id: str = Field("", description="The client id at the token server.")
-    smtp_oauth_client_secret: SecretStr = Field(SecretStr(""), description="The client secret at the token server.")
+    smtp_oauth_client_id: str = Field("", description="The OAuth client ID for the token server.")
+    smtp_oauth_client_secret: SecretStr = Field(
+        SecretStr(""), description="The OAuth client secret for the token server."
+    )
     smtp_oauth_scope: str = Field("", description="The scope of the tokens. If empty, the token server decides.")
     smtp_connections: int = Field(
-        16, ge=1, le=32,
-        description="The most open connections to the mail server. If a relay is killed, so many e-mails may be sent twice.",
-    )  # fmt: skip
+        16,
+        ge=1,
+        le=32,
+        description="The maximum number of connections to the mail server. If a relay is killed, up to this many emails "
+        "may be sent twice.",
+    )
     template_folder: Path | None = Field(None, description="A folder with templates that replace the built-in ones.")
-    mail_from: str = Field("no-reply@pmp.example.org", description="The sender address of e-mails.")
-    mail_from_name: str = Field("Prescription Monitoring Program", description="The sender name of e-mails.")
+    mail_from: str = Field("no-reply@pmp.example.org", description="The sender address of emails.")
+    mail_from_name: str = Field("Prescription Monitoring Program", description="The sender name of emails.")
     mail_reply_to: str = Field(
-        "", description="The address for replies to e-mails. If empty, the address of the contact."
+        "", description="The address for replies to emails. If empty, the address of the contact."
     )
     mail_language: str = Field(
         "en",
-        description="The language code in e-mails. The built-in templates are in English.",
+        description="The language code in emails. The built-in templates are in English.",
     )
     mail_domain: str = Field(
         "", description="The domain in Message-ID and List-Id. If empty, the domain of the sender address."
     )
     disclaimer: str = Field(
         "",
-        description="The disclaimer under e-mails about reports and reviews (rules 27 and 50). If empty, the built-in one.",
+        description="The disclaimer under emails about reports and reviews (rules 27 and 50). If empty, the built-in one.",
     )
-    programme_name: str = Field(PROGRAMME_NAME, description="The name of the program, above all pages and e-mails.")
+    programme_name: str = Field(
+        PROGRAMME_NAME, description="The name of the program, shown at the top of all pages and emails."
+    )
     programme_short: str = Field("PMP", description="The short name of the program.")
-    contact_name: str = Field("Program office", description="The contact that e-mails name (rule 27).")
-    contact_email: str = Field("pmp@example.org", description="The e-mail address of the contact.")
+    contact_name: str = Field(
+        "Program office", description="The name of the contact that is shown in emails (rule 27)."
+    )
+    contact_email: str = Field("pmp@example.org", description="The email address of the contact.")
     contact_phone: str = Field("(555) 010-0100", description="The telephone number of the contact.")
-    contact_fax: str = Field("", description="The fax number for identity documents (rule 4). If empty, none is named.")
+    contact_fax: str = Field("", description="The fax number for identity documents (rule 4). If empty, none is shown.")
     identity_form_url: str = Field(
         "",
         pattern=r"^(https?://[\x21-\x7e]+)?$",
-        description="The web address of the blank identity form (rule 4). If empty, the portal offers a marked sample.",
+        description="The URL of the blank identity form (rule 4). If empty, the portal offers a form that is marked as "
+        "a sample.",
     )
     portal_url: str = Field(
         "https://pmp.example.org",
-        description="The address of the portal. Links in e-mails lead there. It never comes from a message.",
+        description="The URL of the portal, which links in emails point to. It is never taken from a message.",
     )
     portal_pages: dict[str, str] = Field(
         default_factory=dict,
-        description='Paths of portal pages that buttons in e-mails open, if they differ, such as {"sign_in": "/login"}.',
+        description='Overrides for the paths of the portal pages that buttons in emails open, such as {"sign_in": "/login"}.',
     )
     administrators: tuple[str, ...] = Field(
-        ("administrators@example.org",), description="The e-mail addresses of the administrators."
+        ("administrators@example.org",), description="The email addresses of the administrators."
     )
     support_staff: tuple[str, ...] = Field(
         (),
-        description="Addresses that may work on tickets besides the administrators (rule 73). "
-        "If empty, any address without an account may.",
+        description="The email addresses of people who may work on tickets besides the administrators (rule 73). If "
+        "empty, any address without an account may.",
     )
     on_call: tuple[str, ...] = Field(
-        (), description="Addresses for critical tickets at any hour (rule 74). If empty, the administrators."
+        (),
+        description="The email addresses that are notified of critical tickets at any hour (rule 74). If empty, the "
+        "administrators are notified.",
     )
     programme_manager: str = Field(
         "",
@@ -135,23 +155,27 @@ class Settings(WebSettings):
     )
     submitters: dict[str, str] = Field(
         default_factory=dict,
-        description="For each broker user the address for reports on its files (rule 47). Reports of others go to the "
-        'contact of each registered pharmacy. The key "*" names an address for reports that would reach nobody.',
+        description="For each broker user, the email address that gets its file status reports (rule 47). Reports of "
+        'other users go to the contact of each registered pharmacy. The key "*" names an address for '
+        "reports that would reach nobody.",
     )
     publishers: dict[str, tuple[str, ...]] = Field(
         default_factory=dict,
-        description='For each broker user the kinds that it may send (rule 61), such as {"portal": ["registration.*", '
-        '"ticket.opened"]}. The pattern * leaves out import.*. The user of a private broker may send all.',
+        description='For each broker user, the message types (kinds) that it may send (rule 61), such as {"portal": '
+        '["registration.*", "ticket.opened"]}. The pattern * excludes import.*. The user of a local '
+        "development broker may send all.",
     )
     speaks_for: dict[str, tuple[Group, ...]] = Field(
         default_factory=dict,
-        description='For each broker user the groups of people for whom it may send messages (rule 61), such as {"portal": '
-        '["applicants"]}. The groups are applicants, account_holders, supervisors and administrators.',
+        description="For each broker user, the groups of people on whose behalf it may send messages (rule 61), such as "
+        '{"portal": ["applicants"]}. The groups are applicants, account_holders, supervisors and '
+        "administrators.",
     )
     legacy_publishers: tuple[str, ...] = Field(
         (),
-        description='Broker users that may still use two unsafe forms, such as ["portal"]: secrets sealed with the message_id '
-        "alone, and queues for answers that RabbitMQ named (amq.gen-…). Remove a user when its program is updated.",
+        description='Broker users that may still use two unsafe features, such as ["portal"]: secrets sealed with the '
+        "message_id alone, and reply queues that RabbitMQ named (amq.gen-…). Remove a user once its "
+        "software is updated.",
     )
     audit_key: SecretStr = Field(
         SecretStr(""),
@@ -160,63 +184,71 @@ class Settings(WebSettings):
     )
     audit_keys: dict[str, SecretStr] = Field(
         default_factory=dict,
-        description="Further keys of the audit trail by id, to change the key. The first one is used. The others and "
-        "PMP_AUDIT_KEY still verify older entries.",
+        description="Additional keys of the audit trail by ID, for key rotation. The first one is used for new entries. "
+        "The others and PMP_AUDIT_KEY still verify older entries.",
     )
     lost_keys: tuple[str, ...] = Field(
         (),
-        description='Keys that are lost for good, such as ["sealing:k1", "report:r1", "audit:a1"]. "audit:" is PMP_AUDIT_KEY. '
-        "Alerts and proofs no longer ask for them. Nothing is deleted.",
+        description='Keys that are permanently lost, such as ["sealing:k1", "report:r1", "audit:a1"]. "audit:" is '
+        "PMP_AUDIT_KEY. Alerts and integrity checks no longer require them. Nothing is deleted.",
     )
     roles_file: Path | None = Field(
-        None, description="A TOML file that changes or adds roles (rules 3–10). `pmp roles` prints the present roles."
+        None, description="A TOML file that changes or adds roles (rules 3–10). `pmp roles` prints the current roles."
     )
     sealing_keys: dict[str, SecretStr] = Field(
         default_factory=dict,
-        description="Private keys by id, in base64. They decrypt sealed secrets, dead letters, second factors and the "
-        "journal's change records. Portals seal with the first one. `pmp keys new` makes a key.",
+        description="Private keys by ID, in base64. They decrypt sealed secrets, dead letters, MFA secrets and the "
+        "journal's change records. Portals seal (encrypt) with the first one. `pmp keys new` generates a "
+        "key.",
     )
     report_keys: dict[str, SecretStr] = Field(
         default_factory=dict,
-        description="Keys by id, in base64. They encrypt the stored copies of patients' histories (rule 112). Keep each while "
-        "`pmp keys list` shows reports for it. `pmp keys new --reports` makes a key. Without this setting, the sealing "
-        "keys do it.",
+        description="Keys by ID, in base64. They encrypt the stored copies of patient reports (rule 112). Keep each key "
+        "as long as `pmp keys list` shows reports for it. `pmp keys new --reports` generates a key. If "
+        "empty, the sealing keys are used.",
     )
     json_bytes_max: int = Field(
         1024 * 1024,
         ge=1024,
         le=120 * 1024 * 1024,
-        description="The largest JSON body in bytes. A list of dispensing records may be six times as large.",
+        description="The maximum size of a JSON body in bytes. A list of dispensation records may be six times as large.",
     )
     file_bytes_max: int = Field(
         15 * 1024 * 1024,
         ge=1024,
         le=120 * 1024 * 1024,
-        description="The largest file body in bytes. RabbitMQ 4 accepts 16 MiB by default.",
+        description="The maximum size of a file body in bytes. RabbitMQ 4 accepts 16 MiB by default.",
     )
     prefetch: int = Field(
         500,
         ge=1,
         le=2000,
-        description="The number of unacknowledged messages for each queue. For files, passwords and histories it is 16.",
+        description="The number of unacknowledged messages for each queue. For files, passwords and patient reports it is 16.",
     )
     handler_seconds: float = Field(
         300.0,
         gt=1,
         le=86_400,
-        description="The longest time for one batch. Then the process ends and starts again. RabbitMQ allows 30 minutes.",
+        description="The time limit for one batch, after which the process exits and is restarted. RabbitMQ allows 30 "
+        "minutes.",
     )
     store_patience_seconds: float = Field(
         60.0,
         ge=0,
         le=86_400,
-        description="How long a process waits at its start for a database that is locked or away.",
+        description="How long a process waits at startup for a database that is locked or unavailable.",
     )
     drain_seconds: float = Field(
-        25.0, gt=0, le=3600, description="How long a stopping process may work on the messages that it has."
+        25.0,
+        gt=0,
+        le=3600,
+        description="How long a process that is shutting down may take to finish the messages that it has received.",
     )
     lease_seconds: float = Field(
-        120.0, gt=1, le=3600, description="How long a process reserves what it sends. Then another process may send it."
+        120.0,
+        gt=1,
+        le=3600,
+        description="How long a process holds the lease on an outgoing message. After that, another process may send it.",
     )
     drug_directory_url: str = Field(
         "https://www.accessdata.fda.gov/cder/ndctext.zip",
@@ -224,20 +256,21 @@ class Settings(WebSettings):
         description="Where `pmp drugs update` downloads the FDA's NDC directory, or your own copy of it.",
     )
     operators_on_call: tuple[str, ...] = Field(
-        (), description="Addresses that get an e-mail when the system needs a person at once. If empty, nobody does."
+        (), description="The email addresses that are notified of urgent operator alerts. If empty, nobody is notified."
     )
     operator: str = Field(
         default_factory=lambda: os.environ.get("USER") or "operator",
         min_length=1,
-        description="The name in the audit trail for what you do at the command line.",
+        description="The name under which your command-line actions appear in the audit trail.",
     )
     programme: Policy = Field(
-        default_factory=Policy, description="The numbers of the rules, such as PMP_PROGRAMME__PASSWORD_DAYS."
+        default_factory=Policy,
+        description="The program's policy: the values that the rules use, such as PMP_PROGRAMME__PASSWORD_DAYS.",
     )
 
     @field_validator("amqp_url", "management_url")
     @classmethod
-    def _is_address(cls, url: SecretStr, info: ValidationInfo) -> SecretStr:
+    def _validate_broker_url(cls, url: SecretStr, info: ValidationInfo) -> SecretStr:
         schemes = ("amqp", "amqps") if info.field_name == "amqp_url" else ("http", "https")
         parts = urlsplit(url.get_secret_value())
         if url and (parts.scheme not in schemes or not parts.hostname):
@@ -248,20 +281,20 @@ class Settings(WebSettings):
 
     @field_validator("store")
     @classmethod
-    def _is_store(cls, store: SecretStr, info: ValidationInfo) -> SecretStr:
-        where = store.get_secret_value()
-        if not where:
+    def _validate_store(cls, store: SecretStr, info: ValidationInfo) -> SecretStr:
+        location = store.get_secret_value()
+        if not location:
             raise ValueError("must name a SQLite file or a PostgreSQL database")
-        if is_postgres(where):
-            _refuse_wrong_port(urlsplit(where))
-            refuse_unverified_address(where, info.data.get("unverified_hosts", ()))
-        elif "://" in where:
+        if is_postgres(location):
+            _refuse_wrong_port(urlsplit(location))
+            refuse_unverified_address(location, info.data.get("unverified_hosts", ()))
+        elif "://" in location:
             raise ValueError("must be a SQLite file's path, or an address that begins with postgresql://")
         return store
 
     @field_validator("smtp_oauth_token_url")
     @classmethod
-    def _is_token_server(cls, url: str, info: ValidationInfo) -> str:
+    def _validate_token_url(cls, url: str, info: ValidationInfo) -> str:
         parts = urlsplit(url)
         if url and not (re.fullmatch(r"https?://[!-~]+", url) and parts.hostname and parts.username is None):
             raise ValueError("must be an address that begins with https://, without a user")
@@ -271,15 +304,16 @@ class Settings(WebSettings):
 
     @field_validator("smtp_tls")
     @classmethod
-    def _is_verified(cls, tls: str, info: ValidationInfo) -> str:
+    def _validate_smtp_tls(cls, tls: str, info: ValidationInfo) -> str:
         if info.data.get("transport") == "smtp" and tls == "none":
-            host, excused = info.data.get("smtp_host", ""), info.data.get("unverified_hosts", ())
-            refuse_unverified([host], excused, "set it to starttls or tls")
+            host = info.data.get("smtp_host", "")
+            exempt_hosts = info.data.get("unverified_hosts", ())
+            refuse_unverified([host], exempt_hosts, "set it to starttls or tls")
         return tls
 
     @field_validator("sealing_keys", "report_keys")
     @classmethod
-    def _are_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
+    def _validate_encryption_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
         for key_id, key in keys.items():
             if not re.fullmatch("(sealing-)?[A-Za-z0-9_-]{1,64}", key_id):
                 raise ValueError("the id of a key may contain letters, digits, - and _")
@@ -287,13 +321,13 @@ class Settings(WebSettings):
                 size = len(base64.b64decode(key.get_secret_value(), validate=True))
             except binascii.Error:
                 size = 0
-            if size != 32:
+            if size != _KEY_BYTES:
                 raise ValueError("each key must be 32 bytes in base64")
         return keys
 
     @field_validator("audit_keys")
     @classmethod
-    def _are_audit_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
+    def _validate_audit_keys(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
         for key_id, key in keys.items():
             if not re.fullmatch("[A-Za-z0-9_-]{1,64}", key_id):
                 raise ValueError("the id of a key may contain letters, digits, - and _")
@@ -303,14 +337,14 @@ class Settings(WebSettings):
 
     @field_validator("lost_keys")
     @classmethod
-    def _name_keys(cls, names: tuple[str, ...]) -> tuple[str, ...]:
+    def _validate_lost_keys(cls, names: tuple[str, ...]) -> tuple[str, ...]:
         if not all(re.fullmatch("(sealing|report|audit):[A-Za-z0-9_-]+|audit:", name) for name in names):
             raise ValueError("write each key as sealing:ID, report:ID or audit:ID")
         return names
 
     @field_validator("programme")
     @classmethod
-    def _is_somewhere(cls, programme: Policy) -> Policy:
+    def _validate_location(cls, programme: Policy) -> Policy:
         try:
             programme.zone  # noqa: B018 - reading it is the check
         except (ZoneInfoNotFoundError, ValueError):
@@ -339,43 +373,50 @@ class Settings(WebSettings):
 
     @property
     def machine(self) -> str:
-        """The name of this process in leases and runs."""
+        """The name of this process in leases and job runs."""
         return f"{socket.gethostname()}:{os.getpid()}"
 
     def keys_of_audit(self) -> Keys:
-        """Return the keys of the audit trail, the present one first. BLAKE2b accepts 64 bytes."""
+        """Return the keys of the audit trail, the current one first. PMP_AUDIT_KEY has the empty ID."""
         keys = {**self.audit_keys, "": self.audit_key}
-        lost = {name.removeprefix("audit:") for name in self.lost_keys if name.startswith("audit:")}
-        by_id = {key_id: key.get_secret_value().encode()[:64] for key_id, key in keys.items()}
-        return Keys(by_id, frozenset(lost - {next(iter(keys))}))  # new entries are always verified
+        keys_by_id = {key_id: key.get_secret_value().encode()[:_BLAKE2B_KEY_BYTES_MAX] for key_id, key in keys.items()}
+        lost_ids = {name.removeprefix("audit:") for name in self.lost_keys if name.startswith("audit:")}
+        current_id = next(iter(keys))
+        lost_ids.discard(current_id)  # New entries are always verified.
+        return Keys(keys_by_id, frozenset(lost_ids))
 
     def private_keys(self) -> dict[str, bytes]:
         """Return the sealing keys as bytes."""
-        return _as_bytes(self.sealing_keys)
+        return _decode_keys(self.sealing_keys)
 
     def keys_of_reports(self) -> dict[str, bytes]:
-        """Return the keys of stored reports, the present one first. Those made from the sealing keys come last."""
-        made = {f"sealing-{key_id}": blake2b(key, digest_size=32) for key_id, key in self.private_keys().items()}
-        return _as_bytes(self.report_keys) | {key_id: digest.digest() for key_id, digest in made.items()}
+        """Return the keys of stored reports, the current one first. Those derived from the sealing keys come last."""
+        derived_keys = {
+            f"sealing-{key_id}": blake2b(key, digest_size=_KEY_BYTES).digest()
+            for key_id, key in self.private_keys().items()
+        }
+        return _decode_keys(self.report_keys) | derived_keys
 
 
-def _as_bytes(keys: Mapping[str, SecretStr]) -> dict[str, bytes]:
+def _decode_keys(keys: Mapping[str, SecretStr]) -> dict[str, bytes]:
     return {key_id: base64.b64decode(key.get_secret_value()) for key_id, key in keys.items()}
 
 
 def _refuse_wrong_port(parts: SplitResult) -> None:
-    # A PostgreSQL address may name several hosts. The standard library cannot read that.
-    ports = [port for host in parts.netloc.rpartition("@")[2].split(",") if (port := _port_of(host))]
-    if not all(port.isascii() and port.isdigit() and 0 < int(port) <= 65535 for port in ports):
-        raise ValueError("the port must be a number from 1 to 65535")
+    # A PostgreSQL URL may name several hosts, which the standard library cannot parse.
+    _, _, hosts = parts.netloc.rpartition("@")
+    for host in hosts.split(","):
+        port = _extract_port(host)
+        if port and not (port.isascii() and port.isdigit() and 0 < int(port) <= 65535):
+            raise ValueError("the port must be a number from 1 to 65535")
 
 
-def _port_of(host: str) -> str:
+def _extract_port(host: str) -> str:
     return host.rpartition("]")[2].partition(":")[2]  # an IPv6 address has its colons in brackets
 
 
 def load_settings(**given: Any) -> Settings:
-    """Read the settings.
+    """Read the settings. Keyword arguments override all other sources.
 
     Raises:
         Misconfigured: names every wrong setting, but no value.
@@ -383,7 +424,7 @@ def load_settings(**given: Any) -> Settings:
     try:
         return Settings(**given)
     except ValidationError as error:
-        faults = [fault_text(fault) for fault in error.errors(include_input=False, include_url=False)]
-        raise Misconfigured("These settings are wrong:\n  " + "\n  ".join(faults)) from None
+        messages = [fault_text(detail) for detail in error.errors(include_input=False, include_url=False)]
+        raise Misconfigured("These settings are wrong:\n  " + "\n  ".join(messages)) from None
     except ValueError as error:
         raise Misconfigured(f"The settings cannot be read: {type(error).__name__}.") from None

@@ -22,14 +22,14 @@ Origin = Literal["environment", "file", "default"]
 PREFIX = "PMP_"
 DEFAULT_FILE = "pmp.toml"
 OF_OTHERS = frozenset({"PMP_SETTINGS_FILE", "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_RABBITMQ"})
-"""Variables that this module, the tests and deploy/private-rabbitmq read."""
+"""Variables that are not settings, but that this module, the tests or deploy/private-rabbitmq read."""
 
 
 class Variables(EnvSettingsSource):
     """Reads the environment. A value with wrong JSON is kept, so that it is reported together with all other errors."""
 
     def decode_complex_value(self, field_name: str, field: FieldInfo, value: Any) -> Any:
-        """Decode JSON. If that fails, return the text, and the check of the field reports it."""
+        """Decode JSON. If that fails, return the text, which the field's validation then reports."""
         try:
             return super().decode_complex_value(field_name, field, value)
         except ValueError:
@@ -42,9 +42,9 @@ def settings_file() -> Path:
     Raises:
         Misconfigured: the named file does not exist, or the file is not TOML.
     """
-    named = os.environ.get("PMP_SETTINGS_FILE")
-    file = Path(named or DEFAULT_FILE)
-    if named and not file.is_file():
+    configured_path = os.environ.get("PMP_SETTINGS_FILE")
+    file = Path(configured_path or DEFAULT_FILE)
+    if configured_path and not file.is_file():
         raise Misconfigured("PMP_SETTINGS_FILE names a file that does not exist.")
     read_file(file)
     return file
@@ -54,7 +54,7 @@ def read_file(file: Path) -> Mapping[str, Any]:
     """Return the content of the file, or nothing if it does not exist.
 
     Raises:
-        Misconfigured: the file cannot be read or is not TOML. The text names the place.
+        Misconfigured: the file cannot be read or is not TOML. The error says where the mistake is.
     """
     try:
         return toml_of(file.read_bytes()) if file.is_file() else {}
@@ -67,36 +67,36 @@ def read_file(file: Path) -> Mapping[str, Any]:
 def origin(path: tuple[str, ...], file: Mapping[str, Any]) -> Origin:
     """Return where a setting comes from. A path is, for example, ``("programme", "password_days")``."""
     variables = {name.upper() for name in os.environ}
-    prefixes = [PREFIX + "__".join(path[:length]).upper() for length in range(1, len(path) + 1)]
-    whole = prefixes[-1]
-    if whole in variables or any(name.startswith(f"{whole}__") for name in variables):
+    variable = PREFIX + "__".join(path).upper()
+    if variable in variables or any(name.startswith(f"{variable}__") for name in variables):
         return "environment"
-    if len(path) > 1 and prefixes[0] in variables:  # one variable with the whole table as JSON
+    parent_variable = PREFIX + path[0].upper()
+    if len(path) > 1 and parent_variable in variables:  # One variable has the whole table as JSON.
         return "environment"
-    found: object = file
-    for part in path:
-        if not isinstance(found, Mapping) or part not in found:
+    table: object = file
+    for key in path:
+        if not isinstance(table, Mapping) or key not in table:
             return "default"
-        found = found[part]
+        table = table[key]
     return "file"
 
 
 def strange(known: Iterable[str]) -> list[str]:
-    """Return a warning for each variable that looks like a setting but is none. It may be mistyped."""
+    """Return a warning for each ``PMP_`` variable that is not among the given names. It may be mistyped."""
     names = set(known) | OF_OTHERS
-    sentences = []
+    warnings = []
     for variable in sorted(name for name in os.environ if name.upper().startswith(PREFIX)):
         upper = variable.upper()
         if upper in names or any(upper.startswith(f"{name}__") for name in names):
             continue
-        alike = difflib.get_close_matches(upper, names, n=1)
-        sentences.append(f"{variable} is not a setting." + (f" Do you mean {alike[0]}?" if alike else ""))
-    return sentences
+        suggestions = difflib.get_close_matches(upper, names, n=1)
+        warnings.append(f"{variable} is not a setting." + (f" Do you mean {suggestions[0]}?" if suggestions else ""))
+    return warnings
 
 
 def fault_text(fault: ErrorDetails) -> str:
     """Return what is wrong with a setting, without its value."""
-    name = "PMP_" + "__".join(str(part) for part in fault["loc"]).upper()
+    name = "PMP_" + "__".join(str(key) for key in fault["loc"]).upper()
     match fault["type"]:
         case "extra_forbidden":
             return f"{name}: is not a setting"

@@ -21,9 +21,10 @@ def refuse_unverified(hosts: Iterable[str], exempt: Collection[str], remedy: str
     """Refuse a connection without verified TLS, unless it stays on this machine or its host is exempt.
 
     Raises:
-        ValueError: names the host, the remedy, and the setting that excuses the host.
+        ValueError: names the host, the remedy, and the setting that exempts the host.
     """
-    for host in _strict(hosts, exempt):
+    if insecure_hosts := _hosts_requiring_tls(hosts, exempt):
+        host = insecure_hosts[0]
         raise ValueError(
             f"the connection to {host} must be verified TLS (rule 63): {remedy}. "
             f"PMP_UNVERIFIED_HOSTS='[\"{host}\"]' allows it without"
@@ -31,56 +32,62 @@ def refuse_unverified(hosts: Iterable[str], exempt: Collection[str], remedy: str
 
 
 def refuse_unverified_address(url: str, exempt: Collection[str]) -> None:
-    """Do the same for the address of a broker, its management API or a PostgreSQL."""
-    parts, asked = urlsplit(url), _query(url)
+    """Refuse an AMQP, HTTP or PostgreSQL URL that would connect to another machine without verified TLS."""
+    parts = urlsplit(url)
+    options = _parse_query(url)
     if is_postgres(url):
-        if asked.get("sslmode", "verify-full") != "verify-full":
+        if options.get("sslmode", "verify-full") != "verify-full":
             refuse_unverified(_postgres_hosts(url), exempt, "write sslmode=verify-full, or no sslmode")
     elif parts.scheme in {"amqp", "http"}:
         refuse_unverified([parts.hostname or ""], exempt, f"begin the address with {parts.scheme}s://")
-    elif any(name == "no_verify_ssl" and value != "0" for name, value in parse_qsl(parts.query)):  # given twice, too
+    # This reads all pairs of the query, because the option may occur more than once.
+    elif any(name == "no_verify_ssl" and value != "0" for name, value in parse_qsl(parts.query)):
         refuse_unverified(
             [parts.hostname or ""], exempt, "remove no_verify_ssl; cafile=… names an authority of your own"
         )
 
 
 def postgres_tls(url: str, exempt: Collection[str]) -> ssl.SSLContext | None:
-    """Return the TLS context that verifies the server. Return None if the address sets its own rules.
+    """Return the TLS context that verifies a PostgreSQL server, or None to leave the decision to the URL and the driver.
 
     Raises:
         Misconfigured: a certificate file of the address cannot be read.
     """
-    asked = _query(url)
-    if asked.get("sslmode") != "verify-full" and ("sslmode" in asked or not _strict(_postgres_hosts(url), exempt)):
+    options = _parse_query(url)
+    if "sslmode" in options:
+        must_verify = options["sslmode"] == "verify-full"
+    else:
+        must_verify = bool(_hosts_requiring_tls(_postgres_hosts(url), exempt))
+    if not must_verify:
         return None
-    authority = asked.get("sslrootcert") or os.environ.get("PGSSLROOTCERT")
+    ca_file = options.get("sslrootcert") or os.environ.get("PGSSLROOTCERT")
     try:
-        context = client_context(None if authority == "system" else authority)
-        if certificate := asked.get("sslcert"):
-            context.load_cert_chain(certificate, asked.get("sslkey"), asked.get("sslpassword", ""))
-        if revoked := asked.get("sslcrl") or os.environ.get("PGSSLCRL"):
-            context.load_verify_locations(cafile=revoked)
+        context = client_context(None if ca_file == "system" else ca_file)
+        if certificate := options.get("sslcert"):
+            context.load_cert_chain(certificate, options.get("sslkey"), options.get("sslpassword", ""))
+        if revocation_list := options.get("sslcrl") or os.environ.get("PGSSLCRL"):
+            context.load_verify_locations(cafile=revocation_list)
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_CHAIN
     except OSError as error:
         raise Misconfigured(f"A certificate file of PMP_STORE cannot be used ({type(error).__name__}).") from None
     # asyncpg ignores these parameters, like those above, when it gets a context.
-    context.minimum_version = _tls_version(asked, "ssl_min_protocol_version", context.minimum_version)
-    context.maximum_version = _tls_version(asked, "ssl_max_protocol_version", context.maximum_version)
+    context.minimum_version = _tls_version(options, "ssl_min_protocol_version", context.minimum_version)
+    context.maximum_version = _tls_version(options, "ssl_max_protocol_version", context.maximum_version)
     return context
 
 
-def _tls_version(asked: Mapping[str, str], parameter: str, default: ssl.TLSVersion) -> ssl.TLSVersion:
+def _tls_version(options: Mapping[str, str], parameter: str, default: ssl.TLSVersion) -> ssl.TLSVersion:
     """Return the version that the address names. Nothing before TLS 1.2 is used."""
-    if not (name := asked.get(parameter)):
+    if not (name := options.get(parameter)):
         return default
     if name.lower() not in {"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}:
         raise Misconfigured(f"{parameter} in PMP_STORE must be TLSv1.2 or TLSv1.3.")
     return ssl.TLSVersion.TLSv1_3 if name.endswith("3") else ssl.TLSVersion.TLSv1_2
 
 
-def _strict(hosts: Iterable[str], exempt: Collection[str]) -> list[str]:
-    lower = {host.lower() for host in exempt}
-    return [host for host in hosts if not _is_this_machine(host) and host.lower() not in lower]
+def _hosts_requiring_tls(hosts: Iterable[str], exempt: Collection[str]) -> list[str]:
+    exempt_hosts = {host.lower() for host in exempt}
+    return [host for host in hosts if not _is_this_machine(host) and host.lower() not in exempt_hosts]
 
 
 def _is_this_machine(host: str) -> bool:
@@ -92,13 +99,20 @@ def _is_this_machine(host: str) -> bool:
         return False
 
 
-def _query(url: str) -> Mapping[str, str]:
+def _parse_query(url: str) -> Mapping[str, str]:
     return dict(parse_qsl(urlsplit(url).query))
 
 
 def _postgres_hosts(url: str) -> list[str]:
     """Return every host of a PostgreSQL address. It may name several, or leave them to the environment."""
-    asked, named = _query(url), urlsplit(url).netloc.rpartition("@")[2]
-    elsewhere = (asked.get("host"), asked.get("service"), os.environ.get("PGHOST"), os.environ.get("PGSERVICE"))
-    hosts = named or next(filter(None, elsewhere), "")
-    return [host if host.startswith("/") else urlsplit(f"//{host}").hostname or "" for host in hosts.split(",")]
+    options = _parse_query(url)
+    _, _, hosts_in_url = urlsplit(url).netloc.rpartition("@")
+    fallbacks = (options.get("host"), options.get("service"), os.environ.get("PGHOST"), os.environ.get("PGSERVICE"))
+    host_list = hosts_in_url or next(filter(None, fallbacks), "")
+    hosts = []
+    for host in host_list.split(","):
+        if host.startswith("/"):  # The directory of a Unix socket.
+            hosts.append(host)
+        else:
+            hosts.append(urlsplit(f"//{host}").hostname or "")
+    return hosts

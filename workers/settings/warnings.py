@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from workers.settings.model import Settings
 
-_MADE_UP = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
+_EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
 
 IF_KEY_LOST = 'If there is no copy, see "A key is lost for good" in docs/operations/keys.md.'
 
@@ -19,7 +19,8 @@ def cautions(settings: Settings) -> list[str]:
 
 def _audit_warnings(settings: Settings) -> Iterator[str]:
     """Warn of an audit trail without a key (rule 60)."""
-    if not settings.keys_of_audit().first:
+    current_key = settings.keys_of_audit().first
+    if not current_key:
         yield "PMP_AUDIT_KEY is not set. A person who can write to the database could forge the whole audit trail (rule 60)."
 
 
@@ -35,17 +36,17 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
         "PMP_CONTACT_EMAIL": (settings.contact_email,),
         "PMP_PORTAL_URL": (urlsplit(settings.portal_url).hostname or "",),
     }
-    for name, given in addresses.items():
-        if any(one.endswith(_MADE_UP) for one in given):
+    for name, values in addresses.items():
+        if any(value.endswith(_EXAMPLE_DOMAINS) for value in values):
             yield f"{name} is still an example, and e-mails contain it."
 
 
 def _inbox_warnings(settings: Settings) -> Iterator[str]:
-    """Warn if the inbox forgets messages too early to recognise a repeated one."""
+    """Warn if processed messages are deleted too early for a duplicate to be recognized."""
     programme = settings.programme
-    needed = max(programme.defer_days, programme.outbox_days)
-    if programme.inbox_days < needed:
+    longest_wait_days = max(programme.defer_days, programme.outbox_days)
+    if programme.inbox_days < longest_wait_days:
         yield (
-            f"PMP_PROGRAMME__INBOX_DAYS is {programme.inbox_days}, but a message or its answer may wait for {needed} days. "
-            "If the message is then sent again, it counts as new."
+            f"PMP_PROGRAMME__INBOX_DAYS is {programme.inbox_days}, but a message or its answer may wait for "
+            f"{longest_wait_days} days. If the message is then sent again, it counts as new."
         )

@@ -1,4 +1,4 @@
-"""The settings of the web addresses: the operators' console, the HTTP entrance for senders, and monitoring."""
+"""The settings of the servers: the operators' console, the HTTP API (``entrance``), the portal, SFTP and monitoring."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from pydantic_settings import BaseSettings
 from workers.settings.ehrs import Ehrs
 
 Right = Literal["look", "act", "reveal"]
+"""A console permission: to view pages, to change something, or to see the content of a failed message."""
 
 
 class SftpClient(BaseModel):
-    """A sender that logs in to SFTP by key. A key brings no password, so its broker user is entered with it."""
+    """A sender that logs in to SFTP by key. Such a login has no password, so its RabbitMQ user and password are set here."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
@@ -26,43 +27,45 @@ class SftpClient(BaseModel):
 
 
 class WebSettings(BaseSettings):
-    """A part of the settings. The whole is in ``model.py``."""
+    """The settings of the servers. The class ``Settings`` adds all others."""
 
     console_listen: str = Field(
         "127.0.0.1:8484", description="The address on which the operators' console listens. If empty, there is none."
     )
     console_url: str = Field(
         "",
-        description="The address of the console in browsers, such as https://pmp-operators.example.org. If empty, only this "
+        description="The URL of the console in browsers, such as https://pmp-operators.example.org. If empty, only this "
         "machine can open it.",
     )
     console_certificate: Path | None = Field(
         None,
-        description="A PEM file with the certificate and its key. Without one, the console needs a proxy on the same machine "
-        "that encrypts.",
+        description="A PEM file with the certificate and its key. Without one, the console needs a TLS proxy on the "
+        "same machine.",
     )
     console_rights: dict[str, tuple[Right, ...]] = Field(
         default_factory=dict,
-        description='What the groups of the identity provider may do in the console, such as {"ops": ["look", "act"], '
+        description='The console permissions of each group of the identity provider, such as {"ops": ["look", "act"], '
         '"privacy": ["look", "reveal"]}.',
     )
     oidc_issuer: str = Field(
-        "", description="The address of the identity provider (OpenID Connect) that signs operators in."
+        "", description="The URL of the identity provider (OpenID Connect) that signs operators in."
     )
-    oidc_client_id: str = Field("", description="The name under which the identity provider knows the console.")
-    oidc_client_secret: SecretStr = Field(SecretStr(""), description="The console's password at the identity provider.")
+    oidc_client_id: str = Field("", description="The console's client ID at the identity provider.")
+    oidc_client_secret: SecretStr = Field(
+        SecretStr(""), description="The console's client secret at the identity provider."
+    )
     oidc_scopes: str = Field(
         "openid profile",
-        description="The scopes to ask for. Some providers send groups only if `groups` is among them.",
+        description="The scopes to request. Some providers send groups only if `groups` is among them.",
     )
     oidc_groups: str = Field("groups", description="The name of the claim that has an operator's groups.")
     entrance_listen: str = Field(
         "",
-        description="The address of the HTTP entrance for senders, such as 0.0.0.0:8443. If empty, there is none.",
+        description="The address on which the HTTP API for senders listens, such as 0.0.0.0:8443. If empty, there is none.",
     )
     entrance_certificate: Path | None = Field(
         None,
-        description="A PEM file with the certificate and its key. Without one, only this machine can use the entrance.",
+        description="A PEM file with the certificate and its key. Without one, only this machine can use the HTTP API.",
     )
     portal_listen: str = Field(
         "",
@@ -70,14 +73,14 @@ class WebSettings(BaseSettings):
     )
     portal_certificate: Path | None = Field(
         None,
-        description="A PEM file with the certificate and its key. Without one, the portal needs a proxy on the same machine "
-        "that encrypts.",
+        description="A PEM file with the certificate and its key. Without one, the portal needs a TLS proxy on the same "
+        "machine.",
     )
     portal_sealing_key: str = Field(
         "",
         pattern=r"^([A-Za-z0-9_-]{1,64} [A-Za-z0-9+/]{43}=)?$",
-        description="The id of the public sealing key, a space, and the key in base64, as `pmp keys public` names them. With "
-        "it, the portal needs no private key.",
+        description="The ID of the public sealing key, a space, and the key in base64, as `pmp keys public` prints "
+        "them. With this setting, the portal needs no private key.",
     )
     portal_documents: Path = Field(
         Path(".local/documents"),
@@ -86,8 +89,8 @@ class WebSettings(BaseSettings):
     portal_forms_per_minute: int = Field(
         30,
         ge=1,
-        description="How many public forms, such as sign-ins, one network address may send to each portal process. "
-        "It may send ten times as many steps of EHR launches that fail.",
+        description="How many public forms, such as sign-ins, one IP address may send to each portal process per "
+        "minute. The limit for failed steps of EHR launches is ten times as high.",
     )
     portal_announcement: str = Field(
         "",
@@ -96,8 +99,8 @@ class WebSettings(BaseSettings):
     )
     portal_ehrs: Ehrs = Field(
         default_factory=dict,
-        description="The health record systems that may open a report from a chart, by name. Each has fhir_url, issuer, "
-        "client_id, and optionally client_secret and frame_origins. If empty, there is no such login.",
+        description="The EHRs that may open a patient report from a chart, by name. Each has fhir_url, issuer, "
+        "client_id, and optionally client_secret and frame_origins. If empty, there is no EHR launch.",
     )
     sftp_listen: str = Field(
         "",
@@ -105,14 +108,18 @@ class WebSettings(BaseSettings):
     )
     sftp_host_key: Path = Field(
         Path(".local/sftp-host-key"),
-        description="The file with the SFTP server's private keys. The first start makes it. Clients stop if it changes.",
+        description="The file with the SFTP server's private keys. It is created at the first start. Clients refuse to "
+        "connect if it changes.",
     )
     sftp_spool: Path = Field(
         Path(".local/sftp-spool"),
-        description="The folder in which uploads wait until RabbitMQ has them. It has patient data. Each process needs its own.",
+        description="The folder in which uploads wait until RabbitMQ has them. It contains patient data. Each process "
+        "needs its own.",
     )
     sftp_spool_bytes_max: int = Field(
-        4 * 1024**3, ge=1, description="The most bytes in that folder. One broker user may take half of them."
+        4 * 1024**3,
+        ge=1,
+        description="The maximum size of the SFTP spool in bytes. One broker user may take half of it.",
     )
     sftp_clients: dict[str, SftpClient] = Field(
         default_factory=dict,
@@ -127,14 +134,14 @@ class WebSettings(BaseSettings):
 
     @field_validator("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen")
     @classmethod
-    def _is_host_and_port(cls, address: str) -> str:
+    def _validate_host_and_port(cls, address: str) -> str:
         if address and not re.fullmatch(r"(\[[0-9a-fA-F:]+\]|[A-Za-z0-9.-]+):\d{1,5}", address):
             raise ValueError("must be a host and a port, such as 127.0.0.1:8484")
         return address
 
     @field_validator("console_url", "oidc_issuer")
     @classmethod
-    def _is_web_address(cls, url: str) -> str:
+    def _validate_web_url(cls, url: str) -> str:
         parts = urlsplit(url)
         if url and (parts.scheme not in ("http", "https") or not parts.hostname or parts.query):
             raise ValueError("must be an address that begins with https://")
