@@ -1,4 +1,7 @@
-"""Read the FHIR data types of a question. What cannot be read is left out, so that it fails only a request that needs it."""
+"""Parse the FHIR R4 data types of a request for a patient report.
+
+Parsing is lenient: an invalid element is left out, so that it fails only a request that needs it.
+"""
 
 from __future__ import annotations
 
@@ -12,24 +15,32 @@ from pydantic_core import to_json
 from messages.message import ShortLine
 
 ANIMAL: Final = "http://hl7.org/fhir/StructureDefinition/patient-animal"
+_DATE_CHARS: Final = len("2026-12-27")
 
 
 def readable(kind: Any, *, is_needed: bool = False) -> BeforeValidator:
-    """Keep the items of a list that have this type. If the list ``is_needed`` and has none, their faults are raised."""
-    one, whole = TypeAdapter(kind), TypeAdapter(tuple[kind, ...])
+    """Return a validator that keeps the items of a list that are valid for a type, and drops the others.
 
-    def keep(items: object) -> tuple[object, ...]:
-        kept = []
-        for item in items if isinstance(items, list | tuple) else ():
-            with suppress(ValidationError):
-                kept.append(one.validate_json(to_json(item, by_alias=True)))
-        return whole.validate_json(to_json(items)) if is_needed and not kept else tuple(kept)
+    If the list ``is_needed`` and has no valid item, its validation errors are raised.
+    """
+    item_adapter = TypeAdapter(kind)
+    list_adapter = TypeAdapter(tuple[kind, ...])
 
-    return BeforeValidator(keep)
+    def keep_valid_items(items: object) -> tuple[object, ...]:
+        valid_items = []
+        if isinstance(items, list | tuple):
+            for item in items:
+                with suppress(ValidationError):
+                    valid_items.append(item_adapter.validate_json(to_json(item, by_alias=True)))
+        if is_needed and not valid_items:
+            return list_adapter.validate_json(to_json(items))  # This raises, unless the list is empty.
+        return tuple(valid_items)
+
+    return BeforeValidator(keep_valid_items)
 
 
 def or_default(kind: Any, default: object) -> BeforeValidator:
-    """Replace a value that has not this type."""
+    """Return a validator that replaces a value with the default if it is not valid for a type."""
     adapter = TypeAdapter(kind)
 
     def read(value: object) -> object:
@@ -57,16 +68,23 @@ class Period(Resource):
     end: Text = ""
 
     def has(self, day: date) -> bool:
-        """Return whether the day is within the period. If it is a moment, its time zone also decides the days of the ends."""
-        written, last = day.isoformat()[:10], _day_of(self.end, day)
-        return _day_of(self.start, day) <= written and written[: len(last)] <= last
+        """Return whether a day is within the period. For a datetime, the period's ends are converted to its time zone."""
+        day_text = day.isoformat()[:_DATE_CHARS]
+        start = _local_day_text(self.start, day)
+        end = _local_day_text(self.end, day)
+        # ISO dates compare as strings. The day is cut to the end's precision, so that "2026" includes all of that year, and
+        # a missing end includes every day.
+        return start <= day_text and day_text[: len(end)] <= end
 
 
-def _day_of(text: str, here: date) -> str:
-    with suppress(ValueError, OverflowError):
-        if isinstance(here, datetime) and (moment := datetime.fromisoformat(text)).tzinfo:
-            text = moment.astimezone(here.tzinfo).isoformat()
-    return text[:10]
+def _local_day_text(text: str, reference: date) -> str:
+    """Return the date part of a FHIR dateTime, in the time zone of ``reference`` if both have one."""
+    if isinstance(reference, datetime):
+        with suppress(ValueError, OverflowError):
+            timestamp = datetime.fromisoformat(text)
+            if timestamp.tzinfo:
+                text = timestamp.astimezone(reference.tzinfo).isoformat()
+    return text[:_DATE_CHARS]
 
 
 class Name(Resource):
@@ -78,7 +96,7 @@ class Name(Resource):
     period: Annotated[Period, or_default(Period, Period())] = Period()
 
     @model_validator(mode="after")
-    def _has_a_part(self) -> Name:
+    def _require_family_or_given(self) -> Name:
         if not any(map(str.isalnum, "".join((self.family or "", *self.given)))):
             raise ValueError("has neither family nor given")
         return self

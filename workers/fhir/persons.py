@@ -1,4 +1,7 @@
-"""Choose among the names and addresses that a health record has collected over the years."""
+"""Choose among the names and addresses that an EHR has collected for a person over the years.
+
+In FHIR, each name and address has a ``use``, such as "maiden" or "work", and a period of validity.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +13,20 @@ from handlers.patients.names import name_words
 from messages.history import OtherName
 from workers.fhir.elements import Address, Name
 
-_NAME_USES: Final = {"official": 0, "usual": 1, "nickname": 3, "temp": 4, "maiden": 5, "old": 5}
-_WITHOUT_USE: Final = 2
-_ADDRESS_USES: Final = {"home": 0, "": 1, "temp": 2}
+_NAME_RANKS: Final = {"official": 0, "usual": 1, "nickname": 3, "temp": 4, "maiden": 5, "old": 5}
+"""The rank of each use. The lowest is preferred."""
+_DEFAULT_NAME_RANK: Final = 2
+_ADDRESS_RANKS: Final = {"home": 0, "": 1, "temp": 2}
 """Pharmacies report where the patient lives. Any other address would only prevent the match."""
 _NAME_LENGTH_MAX: Final = 60
 
 
 def ranked(names: Sequence[Name], today: date) -> list[Name]:
-    """Return the names, the current ones first. A pseudonym may be another person's name, so it counts only alone."""
-    real = [one for one in names if one.use != "anonymous"] or names
-    return sorted(real, key=lambda one: (not _is_current(one, today), _NAME_USES.get(one.use, _WITHOUT_USE)))
+    """Return the names, the current ones first. A pseudonym may be another person's name, so it is used only as a last resort."""
+    real_names = [name for name in names if name.use != "anonymous"] or names
+    return sorted(
+        real_names, key=lambda name: (not _is_current(name, today), _NAME_RANKS.get(name.use, _DEFAULT_NAME_RANK))
+    )
 
 
 def _is_current(name: Name, today: date) -> bool:
@@ -28,30 +34,38 @@ def _is_current(name: Name, today: date) -> bool:
 
 
 def searched_names(names: Sequence[Name], today: date, *, otherwise_called: str = "") -> list[OtherName]:
-    """Return each name that a pharmacy may have written, the current one first. Empty if no name is whole.
+    """Return each name that a pharmacy may have reported, the current one first. The list is empty if no name can be completed.
 
-    A part that a name lacks comes from the best name that has it. So a name without the middle name cannot find a namesake.
+    A missing component of a name is taken from the best name that has it. This keeps a name without the middle name from matching
+    a namesake. ``otherwise_called`` is the first name to use if no name has one.
     """
     names = ranked(names, today)
-    family = next((one.family for one in names if one.family), None)
-    given = next((one.given for one in names if one.given), (otherwise_called,))
-    middle = next((one.given[1] for one in names if len(one.given) > 1), None)
-    if not family or not given[0]:
+    best_family = next((name.family for name in names if name.family), None)
+    best_given = next((name.given for name in names if name.given), (otherwise_called,))
+    best_middle = next((name.given[1] for name in names if len(name.given) > 1), None)
+    if not best_family or not best_given[0]:
         return []
-    found = (form for one in names for form in _forms(one.family or family, one.given or given, middle))
-    return [*dict.fromkeys(found)]
+    variants: list[OtherName] = []
+    for name in names:
+        variants += _name_variants(name.family or best_family, name.given or best_given, best_middle)
+    return list(dict.fromkeys(variants))
 
 
-def _forms(family: str, given: Sequence[str], middle: str | None) -> Iterator[OtherName]:
-    """Yield Mary with the middle name Ann, and then Mary Ann as one first name."""
-    yield OtherName(last_name=family, first_name=given[0], middle_name=given[1] if len(given) > 1 else middle)
-    double = " ".join(given[:2])
-    if len(double) <= _NAME_LENGTH_MAX and name_words(double) != name_words(given[0]):
-        yield OtherName(last_name=family, first_name=double, middle_name=next(iter(given[2:]), None))
+def _name_variants(family: str, given_names: Sequence[str], default_middle: str | None) -> Iterator[OtherName]:
+    """Yield both readings of several given names: Mary with the middle name Ann, and then Mary Ann as one first name."""
+    first_name = given_names[0]
+    middle_name = given_names[1] if len(given_names) > 1 else default_middle
+    yield OtherName(last_name=family, first_name=first_name, middle_name=middle_name)
+    double_name = " ".join(given_names[:2])
+    if len(double_name) <= _NAME_LENGTH_MAX and name_words(double_name) != name_words(first_name):
+        third_name = given_names[2] if len(given_names) > 2 else None
+        yield OtherName(last_name=family, first_name=double_name, middle_name=third_name)
 
 
 def home_zip(addresses: Sequence[Address], today: date) -> str | None:
-    """Return the ZIP code of the place where a person lives now. Of two homes, the later counts."""
-    current = [one for one in addresses if one.zip and one.use in _ADDRESS_USES and one.period.has(today)]
-    best = max(current, key=lambda one: (-_ADDRESS_USES[one.use], one.period.start), default=None)
+    """Return the ZIP code of a person's current home. Of two homes, the one with the later start date is used."""
+    current = [
+        address for address in addresses if address.zip and address.use in _ADDRESS_RANKS and address.period.has(today)
+    ]
+    best = max(current, key=lambda address: (-_ADDRESS_RANKS[address.use], address.period.start), default=None)
     return best.zip if best else None

@@ -1,7 +1,12 @@
-"""Read a question in FHIR: who asks for which patient."""
+"""Parse the FHIR request of the operation ``$pdmp-history``: who requests the prescription history of which patient.
+
+The practitioner is the prescriber or pharmacist who is responsible for the request, and a delegate is a staff member who makes it
+on their behalf. If several patients match, the client can repeat the request with the user's choice among them.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Annotated, Final, Literal, TypeVar
@@ -28,11 +33,13 @@ from workers.fhir.elements import (
 from workers.fhir.persons import home_zip, ranked, searched_names
 from workers.fhir.users import User, usable
 
-_HUMAN: Final = frozenset({"01", "337915000"})
-"""The species in the codes of PMIX and of SNOMED CT."""
+_HUMAN_SPECIES_CODES: Final = frozenset({"01", "337915000"})
+"""The human species in the codes of PMIX (the exchange standard between states) and of SNOMED CT."""
 _GENDERS: Final[dict[str, Literal["F", "M"]]] = {"female": "F", "male": "M"}
-_PRACTITIONER, _DELEGATE = "authorized-practitioner", "delegate-practitioner"
-_READ_ONCE: Final = frozenset({"patient", "animal-owner", _PRACTITIONER, _DELEGATE, "request-id"})
+_PRACTITIONER = "authorized-practitioner"
+_DELEGATE = "delegate-practitioner"
+_SINGLE_PARAMETERS: Final = frozenset({"patient", "animal-owner", _PRACTITIONER, _DELEGATE, "request-id"})
+"""The parameters that may occur only once."""
 _IDENTIFIERS_MAX: Final = 100
 """Each is looked up. A doctor may have a license and a DEA number in every state."""
 R = TypeVar("R", bound=Resource)
@@ -54,10 +61,14 @@ class Person(Resource):
 
     @property
     def is_animal(self) -> bool:
-        """Return whether it is marked as an animal. The extension can also name the human species."""
-        marks = [one for one in self.extension if one.url == ANIMAL]
-        species = [part.concept for one in marks for part in one.extension if part.url == "species"]
-        return bool(marks) and _HUMAN.isdisjoint(one.code for concept in species for one in concept.coding)
+        """Return whether the patient is marked as an animal. The animal extension can also name the human species."""
+        animal_extensions = [extension for extension in self.extension if extension.url == ANIMAL]
+        species_codes: set[str] = set()
+        for extension in animal_extensions:
+            for detail in extension.extension:
+                if detail.url == "species":
+                    species_codes.update(coding.code for coding in detail.concept.coding)
+        return bool(animal_extensions) and _HUMAN_SPECIES_CODES.isdisjoint(species_codes)
 
 
 class Qualification(Resource):
@@ -100,94 +111,130 @@ class Parameters(Resource):
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """Name the patient, the practitioner, and the delegate who asks for the practitioner.
-
-    With ``animal``, ``patient`` is its owner. ``lists_persons``: the client can show possible persons, and send a ``choice``.
-    ``practitioner`` and ``delegate`` are their strongest identifiers. ``users`` has all that is known of both, in this order.
-    """
+    """A parsed request for a patient report."""
 
     patient: Criteria
+    """The search criteria. For an animal, they describe its owner."""
     practitioner: Identifier
+    """The practitioner's strongest identifier."""
     delegate: Identifier | None
+    """The delegate's strongest identifier, if a delegate makes the request."""
     animal: Animal | None = None
     lists_persons: bool = False
+    """Whether the client can show a list of possible patients, and send a ``choice``."""
     choice: Choice | None = None
     other_names: tuple[OtherName, ...] = ()
+    """Additional names to search, such as a maiden name."""
     users: tuple[User, ...] = ()
+    """All identifiers and last names of the practitioner, followed by those of the delegate."""
 
 
 def read_question(body: bytes, policy: Policy | None = None) -> Question:
-    """Return the question in a body. The program's day decides which names and addresses are current.
+    """Parse a request body. The date in the program's time zone decides which names and addresses are current.
 
     Raises:
         Malformed: it is not JSON.
         Invalid: it is not the FHIR resource that this operation needs.
     """
-    parameters = _read(Parameters, body, "Parameters").parameter
-    chosen = [one.number for one in parameters if one.name == "person"]
-    resources = {one.name: one.resource for one in parameters if one.name in _READ_ONCE}
-    if len(resources) < sum(one.name in _READ_ONCE for one in parameters):
+    parameters = _parse_resource(Parameters, body, "Parameters").parameter
+    _reject_unsupported(parameters)
+    resources = {parameter.name: parameter.resource for parameter in parameters if parameter.name in _SINGLE_PARAMETERS}
+
+    def parse_parameter(model: type[R], name: str) -> R:
+        return _parse_resource(model, to_json(resources.get(name) or {}), name)
+
+    patient = parse_parameter(Person, "patient")
+    owner = parse_parameter(Person, "animal-owner") if "animal-owner" in resources else None
+    local_now = datetime.now((policy or Policy()).zone)
+    criteria, other_names, animal = _build_search(patient, owner, local_now)
+
+    practitioner = _identify_user(parse_parameter(Practitioner, _PRACTITIONER), _PRACTITIONER)
+    delegate = _identify_user(parse_parameter(Practitioner, _DELEGATE), _DELEGATE) if _DELEGATE in resources else None
+    lists_persons = any(parameter.name == "list-persons" and parameter.is_true is True for parameter in parameters)
+    return Question(
+        patient=criteria,
+        practitioner=practitioner.identifiers[0],
+        delegate=delegate.identifiers[0] if delegate else None,
+        animal=animal,
+        lists_persons=lists_persons,
+        choice=_parse_choice(parameters),
+        other_names=other_names,
+        users=(practitioner, delegate) if delegate else (practitioner,),
+    )
+
+
+def _reject_unsupported(parameters: Sequence[Parameter]) -> None:
+    """Reject repeated parameters, and pre-staging, which prepares a report before anybody needs it."""
+    single_names = [parameter.name for parameter in parameters if parameter.name in _SINGLE_PARAMETERS]
+    if len(set(single_names)) < len(single_names):
         raise Invalid("Give each parameter once. A question is about one patient.", field="Parameters.parameter")
-    if any(one.name == "pre-stage-only" and one.is_true for one in parameters):
-        # The history would be released and recorded, although nobody looks at it yet.
+    if any(parameter.name == "pre-stage-only" and parameter.is_true for parameter in parameters):
+        # The history would be released and audited, although nobody is looking at it yet.
         raise Invalid("Pre-staging is not supported. Ask when the user needs the history.", field="pre-stage-only")
 
-    def resource(kind: type[R], name: str) -> R:
-        return _read(kind, to_json(resources.get(name) or {}), name)
 
-    patient = resource(Person, "patient")
-    owner = resource(Person, "animal-owner") if "animal-owner" in resources else None
-    criteria, other_names, animal = _wanted(patient, owner, datetime.now((policy or Policy()).zone))
-    request_id = next((one.text for one in parameters if one.name == "request-id"), None)
-    choice = to_json({"request-id": request_id, "person": chosen})
-    roles = (_PRACTITIONER, _DELEGATE) if _DELEGATE in resources else (_PRACTITIONER,)
-    users = tuple(_user(resource(Practitioner, role), role) for role in roles)
-    return Question(
-        criteria,
-        users[0].identifiers[0],
-        users[1].identifiers[0] if _DELEGATE in resources else None,
-        animal,
-        any(one.name == "list-persons" and one.is_true is True for one in parameters),
-        _read(Choice, choice, "Parameters") if chosen or "request-id" in resources else None,
-        other_names,
-        users,
-    )
+def _parse_choice(parameters: Sequence[Parameter]) -> Choice | None:
+    """Return the user's choice among the possible patients of an earlier request, or None if this is a new request."""
+    person_numbers = [parameter.number for parameter in parameters if parameter.name == "person"]
+    request_ids = [parameter.text for parameter in parameters if parameter.name == "request-id"]
+    if not person_numbers and not request_ids:
+        return None
+    request_id = request_ids[0] if request_ids else None
+    return _parse_resource(Choice, to_json({"request-id": request_id, "person": person_numbers}), "Parameters")
 
 
-def _wanted(
+def _build_search(
     patient: Person, owner: Person | None, today: date
 ) -> tuple[Criteria, tuple[OtherName, ...], Animal | None]:
-    """Return whom to search. Pharmacies report an animal under its owner, so its own sex and address must not count."""
-    called = next((one.given[0] for one in ranked(patient.name, today) if one.given), None)
-    if called is None:
-        raise _invalid("patient.name.given")
-    person, role = (owner, "animal-owner") if owner else (patient, "patient")
+    """Return the search criteria, additional names to search, and the animal if the patient is one.
+
+    Pharmacies report an animal under its owner, so the animal's own sex and address must not be used.
+    """
+    first_name = next((name.given[0] for name in ranked(patient.name, today) if name.given), None)
+    if first_name is None:
+        raise _invalid_element("patient.name.given")
+    person = owner or patient
     is_animal = owner is not None or patient.is_animal
-    names = searched_names(person.name, today, otherwise_called=called)
-    if not names:
-        raise _invalid(f"{role}.name.family")
-    if len(names) > OTHER_NAMES_MAX + 1:
-        raise Invalid(f"At most {OTHER_NAMES_MAX + 1} names can be searched at once.", field=f"{role}.name")
-    born_on = person.born_on or patient.born_on
-    if born_on is None and is_animal:
-        raise Invalid("Give the birthDate of animal-owner, of patient, or of both.", field="animal-owner.birthDate")
-    if born_on is None:
-        raise _invalid("patient.birthDate")
-    is_human = owner is not None or not is_animal
+    main_name, *other_names = _require_names(person, "animal-owner" if owner else "patient", first_name, today)
+    born_on = _require_birth_date(person, patient, is_animal=is_animal)
+    person_is_human = owner is not None or not is_animal
     criteria = Criteria(
-        **names[0].model_dump(),
+        **main_name.model_dump(),
         date_of_birth=born_on,
-        gender=_GENDERS.get(person.gender) if is_human else None,
-        zip=home_zip(person.address, today) if is_human else None,
+        gender=_GENDERS.get(person.gender) if person_is_human else None,
+        zip=home_zip(person.address, today) if person_is_human else None,
     )
-    return criteria, tuple(names[1:]), Animal(name=called, date_of_birth=patient.born_on) if is_animal else None
+    animal = Animal(name=first_name, date_of_birth=patient.born_on) if is_animal else None
+    return criteria, tuple(other_names), animal
 
 
-def _user(person: Practitioner, role: str) -> User:
-    """Return all by which we may know a person."""
-    last_names = tuple(one.family for one in person.name if one.family)
-    given = [*person.identifier, *(one for qualification in person.qualification for one in qualification.identifier)]
-    identifiers = usable(given, has_name=bool(last_names))
+def _require_names(person: Person, parameter_name: str, default_first_name: str, today: date) -> list[OtherName]:
+    """Return the names to search, the current one first. Reject the request if there are none or too many."""
+    names = searched_names(person.name, today, otherwise_called=default_first_name)
+    if not names:
+        raise _invalid_element(f"{parameter_name}.name.family")
+    if len(names) > OTHER_NAMES_MAX + 1:
+        raise Invalid(f"At most {OTHER_NAMES_MAX + 1} names can be searched at once.", field=f"{parameter_name}.name")
+    return names
+
+
+def _require_birth_date(person: Person, patient: Person, *, is_animal: bool) -> date:
+    """Return the birth date of the person to search. If an animal's owner has none, the animal's is used."""
+    born_on = person.born_on or patient.born_on
+    if born_on is not None:
+        return born_on
+    if is_animal:
+        raise Invalid("Give the birthDate of animal-owner, of patient, or of both.", field="animal-owner.birthDate")
+    raise _invalid_element("patient.birthDate")
+
+
+def _identify_user(person: Practitioner, role: str) -> User:
+    """Return the identifiers and last names by which a practitioner's or delegate's account can be found."""
+    last_names = tuple(name.family for name in person.name if name.family)
+    supplied = list(person.identifier)
+    for qualification in person.qualification:
+        supplied += qualification.identifier
+    identifiers = usable(supplied, has_name=bool(last_names))
     if not identifiers:
         text = f"{role} needs an NPI, a DEA number, the account's id, or a state license together with name.family."
         raise Invalid(text, field=f"{role}.identifier")
@@ -196,16 +243,16 @@ def _user(person: Practitioner, role: str) -> User:
     return User(identifiers, last_names)
 
 
-def _read(kind: type[R], body: bytes, name: str) -> R:
+def _parse_resource(model: type[R], body: bytes, name: str) -> R:
     try:
-        return kind.model_validate_json(body)
+        return model.model_validate_json(body)
     except ValidationError as error:
-        fault = error.errors(include_input=False, include_url=False, include_context=False)[0]
-        if fault["type"] == "json_invalid":
+        first_error = error.errors(include_input=False, include_url=False, include_context=False)[0]
+        if first_error["type"] == "json_invalid":
             raise not_json(body) from None
         # The path has names of FHIR elements and positions, and no value.
-        raise _invalid(".".join([name, *map(str, fault["loc"])])) from None
+        raise _invalid_element(".".join([name, *map(str, first_error["loc"])])) from None
 
 
-def _invalid(path: str) -> Invalid:
+def _invalid_element(path: str) -> Invalid:
     return Invalid(f"{path} is missing, or it has not the form that this operation needs.", field=path)

@@ -1,1 +1,1 @@
-"""The role `pmp web`: health and metrics for monitoring, and the console for operators."""
+"""The role `pmp web`: the HTTP API for senders, the console for operators, and health checks and metrics for monitoring."""

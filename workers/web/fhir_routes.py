@@ -1,6 +1,8 @@
-"""Answer health record systems: the operation ``$pdmp-history`` and the description of this server.
+"""Serve the FHIR routes for EHRs: the operation ``$pdmp-history`` and this server's CapabilityStatement.
 
-The front has no rules and stores nothing. Each request becomes one message with the client's own broker user.
+These routes apply no business rules and store nothing. Each request becomes one message, which is published with the client's
+own RabbitMQ user. The workers' reply is then converted to FHIR. A delegate is a staff member who requests a patient report on
+behalf of a practitioner.
 """
 
 from __future__ import annotations
@@ -23,77 +25,95 @@ from messages.errors import Malformed, PmpError
 from messages.files.archives import ArchiveLimits, only_file_of
 from messages.files.documents import plain_json
 from store.contract import Store, Transaction
+from workers.fhir.bundle import Json
 from workers.fhir.question import read_question
-from workers.fhir.response import Json, as_parameters, outcome_only
+from workers.fhir.response import as_parameters, outcome_only
 from workers.history_client import HistoryClient, NotAnswered
 from workers.web.http_api import Entrance, on_error, on_http_error, read_body
 
 _BODY_BYTES_MAX: Final = 256 * 1024
-"""A question has a few resources. Some clients add their text as HTML."""
+"""A request has only a few resources, but some clients add an HTML narrative to each."""
 _WAIT_SECONDS: Final = 10.0
-"""A doctor waits in front of a patient. The workers answer within a second."""
-_GUIDE: Final = "http://hl7.org/fhir/us/pdmp"
-_TEMPORARY: Final = {"too_many": "throttled", "too_old": "timeout"}
-"""The outcome of refusals after which the same user may ask again. To a client, ``disallowed`` means never."""
-_CODES: Final = {
-    401: "login", 403: "forbidden", 404: "not-found", 405: "not-supported", 408: "timeout", 413: "too-long",
-    415: "not-supported", 429: "throttled", 503: "transient",
-}  # fmt: skip
-"""The type of the issue for each HTTP status. Others are ``invalid``."""
+"""Short, because a prescriber is waiting with a patient. The workers normally reply within a second."""
+_GUIDE_URL: Final = "http://hl7.org/fhir/us/pdmp"
+_TEMPORARY_OUTCOMES: Final = {"too_many": "throttled", "too_old": "timeout"}
+"""The outcome for each rejection code after which the user may retry. Clients take ``disallowed`` to be permanent."""
+_ISSUE_TYPES: Final = {
+    401: "login",
+    403: "forbidden",
+    404: "not-found",
+    405: "not-supported",
+    408: "timeout",
+    413: "too-long",
+    415: "not-supported",
+    429: "throttled",
+    503: "transient",
+}
+"""The FHIR issue type for each HTTP status. All other statuses have the type ``invalid``."""
 
 
 def fhir(
     entrance: Entrance, store: Store, page: Callable[..., str] | None = None, policy: Policy | None = None
 ) -> Mount:
-    """Return the addresses below ``/fhir``. The formal definition of the operation and its text name different ones.
+    """Return the routes under ``/fhir``.
 
-    ``page`` returns the address of a page of the portal, if there is a portal.
+    The operation has two paths, because its formal definition and the text of the HL7 guide disagree. ``page`` builds the URL of
+    a portal page, and is None if the site has no portal.
     """
-    ask = partial(_history, entrance, store, page, policy)
-    paths = ("/Patient/$pdmp-history", "/$pdmp-history")
-    routes = [Route("/metadata", _metadata), *(Route(path, ask, methods=["POST"]) for path in paths)]
+    endpoint = partial(_answer_history_request, entrance, store, page, policy)
+    routes = [
+        Route("/metadata", _describe_server),
+        Route("/Patient/$pdmp-history", endpoint, methods=["POST"]),
+        Route("/$pdmp-history", endpoint, methods=["POST"]),
+    ]
     return Mount("/fhir", Starlette(routes=routes, exception_handlers={PmpError: failed, HTTPException: failed}))
 
 
-async def _history(
-    entrance: Entrance, store: Store, page: Callable[..., str] | None, policy: Policy | None, request: Request
+async def _answer_history_request(
+    api: Entrance, store: Store, page_url: Callable[..., str] | None, policy: Policy | None, request: Request
 ) -> Response:
-    """Ask the workers for a patient, and return their answer in FHIR."""
-    await entrance.login(request)
-    question = read_question(await _json_body(request), policy)
+    """Request a patient report from the workers, and return their reply as FHIR."""
+    await api.login(request)
+    query = read_question(await _read_json_body(request), policy)
 
-    async def find(tx: Transaction) -> list[Found]:
-        return [await account_of(tx, user) for user in question.users]
+    async def find_accounts(tx: Transaction) -> list[Found]:
+        return [await account_of(tx, user) for user in query.users]
 
-    found = await store.read(find)
-    requester, on_behalf_of = found[-1].account_id, found[0].account_id if question.delegate else None
+    # The practitioner comes first. If a delegate follows, the delegate is the one who makes the request.
+    accounts = await store.read(find_accounts)
+    requester = accounts[-1].account_id
+    on_behalf_of = accounts[0].account_id if query.delegate else None
     try:
-        async with asyncio.timeout(_WAIT_SECONDS), entrance.sending(request) as publisher:
-            if choice := question.choice:
-                answer = await HistoryClient(publisher, requester, choice.request_id).choose(choice.persons)
+        async with asyncio.timeout(_WAIT_SECONDS), api.sending(request) as publisher:
+            if choice := query.choice:  # The user has picked from the possible patients of an earlier request.
+                reply = await HistoryClient(publisher, requester, choice.request_id).choose(choice.persons)
             else:
-                answer = await HistoryClient(publisher, requester).request(
-                    question.patient,
-                    other_names=question.other_names or None,
+                reply = await HistoryClient(publisher, requester).request(
+                    query.patient,
+                    other_names=query.other_names or None,
                     on_behalf_of=on_behalf_of,
-                    animal=question.animal,
+                    animal=query.animal,
                 )
     except TimeoutError:
-        return _response(outcome_only("timeout", "The answer did not come in time. Ask again."))
-    except NotAnswered as refused:
-        outcome, doubt = refusal(refused), next((one.doubt for one in found if one.doubt), "")
-        return _response(outcome_only("disallowed", doubt) if doubt else outcome)
-    link = page("request", reference=answer.request_id) if page else ""
-    return _response(as_parameters(answer, _address(request), lists_persons=question.lists_persons, link=link))
+        return _fhir_response(outcome_only("timeout", "The answer did not come in time. Ask again."))
+    except NotAnswered as rejection:
+        outcome = refusal(rejection)
+        for account in accounts:
+            if account.doubt:  # The reason why the user's identifiers do not match exactly one account.
+                return _fhir_response(outcome_only("disallowed", account.doubt))
+        return _fhir_response(outcome)
+    link = page_url("request", reference=reply.request_id) if page_url else ""
+    return _fhir_response(as_parameters(reply, _base_url(request), lists_persons=query.lists_persons, link=link))
 
 
-async def _json_body(request: Request) -> bytes:
-    """Return the body as plain JSON, also if it is packed or has a byte order mark."""
+async def _read_json_body(request: Request) -> bytes:
+    """Return the body as plain JSON, even if it is compressed or has a byte order mark."""
     if request.headers.get("content-encoding", "").strip().lower() not in ("", "identity", "utf-8", "gzip"):
         text = "The content encoding is neither empty nor gzip."
         raise Malformed(text, field="content_encoding", code="wrong_content_encoding")
-    sent = await read_body(request, _BODY_BYTES_MAX)
-    body = plain_json(await asyncio.to_thread(only_file_of, sent, ArchiveLimits(_BODY_BYTES_MAX)))
+    raw_body = await read_body(request, _BODY_BYTES_MAX)
+    uncompressed = await asyncio.to_thread(only_file_of, raw_body, ArchiveLimits(_BODY_BYTES_MAX))
+    body = plain_json(uncompressed)
     if body.lstrip().startswith(b"<"):
         text = "XML is not supported. Send application/fhir+json."
         raise Malformed(text, field="content_type", code="wrong_content_type")
@@ -101,49 +121,66 @@ async def _json_body(request: Request) -> bytes:
 
 
 def refusal(refused: NotAnswered) -> Json:
-    """Return why there is no history.
+    """Return the FHIR response that explains why the workers sent no patient report.
 
     Raises:
-        NotAnswered: the question itself is wrong, or the client may not ask.
+        NotAnswered: the request itself is invalid, or the client is not authorized. This becomes an HTTP error.
     """
     outcome = (refused.answer.result or {}).get("outcome")
     if refused.answer.status == "failed" and refused.code != "not_authorised":
         return outcome_only("error", "The question could not be answered. Ask the program office.")
     if outcome is None or (refused.field or "").startswith("patient."):
         raise refused
-    return outcome_only(_TEMPORARY.get(refused.code, str(outcome)), refused.text)
+    return outcome_only(_TEMPORARY_OUTCOMES.get(refused.code, str(outcome)), refused.text)
 
 
-async def _metadata(request: Request) -> Response:
-    """Describe this server. Nobody needs a login for it."""
-    operation: Json = {"name": "pdmp-history", "definition": f"{_GUIDE}/OperationDefinition/pdmp-history"}
-    login = "HTTP Basic with the client's broker user. SMART Backend Services are not supported yet."
-    return _response({
-        "resourceType": "CapabilityStatement", "status": "active", "date": "2026-12-22", "kind": "instance",
-        "instantiates": [f"{_GUIDE}/CapabilityStatement/pdmp-server"],
-        "implementation": {"description": "Prescription histories for health record systems", "url": _address(request)},
-        "fhirVersion": "4.0.1", "format": ["json"],
-        "rest": [{
-            "mode": "server", "security": {"description": login}, "operation": [operation],
-            "resource": [{"type": "Patient", "operation": [operation]}],
-        }],
-    })  # fmt: skip
+async def _describe_server(request: Request) -> Response:
+    """Return the CapabilityStatement. It needs no login."""
+    operation: Json = {"name": "pdmp-history", "definition": f"{_GUIDE_URL}/OperationDefinition/pdmp-history"}
+    security_description = "HTTP Basic with the client's broker user. SMART Backend Services are not supported yet."
+    return _fhir_response(
+        {
+            "resourceType": "CapabilityStatement",
+            "status": "active",
+            "date": "2026-12-22",
+            "kind": "instance",
+            "instantiates": [f"{_GUIDE_URL}/CapabilityStatement/pdmp-server"],
+            "implementation": {
+                "description": "Prescription histories for health record systems",
+                "url": _base_url(request),
+            },
+            "fhirVersion": "4.0.1",
+            "format": ["json"],
+            "rest": [
+                {
+                    "mode": "server",
+                    "security": {"description": security_description},
+                    "operation": [operation],
+                    "resource": [{"type": "Patient", "operation": [operation]}],
+                }
+            ],
+        }
+    )
 
 
-def _address(request: Request) -> str:
+def _base_url(request: Request) -> str:
     return f"{request.base_url}fhir"
 
 
 async def failed(request: Request, error: Exception) -> Response:
-    """Answer as the entrance does, but with an OperationOutcome. FHIR has no status 422."""
-    problem = await (on_http_error if isinstance(error, HTTPException) else on_error)(request, error)
+    """Return the HTTP API's usual error response, converted to an OperationOutcome. FHIR has no status 422."""
+    error_handler = on_http_error if isinstance(error, HTTPException) else on_error
+    problem = await error_handler(request, error)
     status = 400 if problem.status_code == 422 else problem.status_code
+    title = from_json(bytes(problem.body))["title"]
     issue: Json = {
-        "severity": "error", "code": _CODES.get(status, "invalid"), "diagnostics": from_json(bytes(problem.body))["title"],
-    }  # fmt: skip
+        "severity": "error",
+        "code": _ISSUE_TYPES.get(status, "invalid"),
+        "diagnostics": title,
+    }
     headers = {name: value for name, value in problem.headers.items() if not name.startswith("content-")}
-    return _response({"resourceType": "OperationOutcome", "issue": [issue]}, status, headers)
+    return _fhir_response({"resourceType": "OperationOutcome", "issue": [issue]}, status, headers)
 
 
-def _response(resource: Json, status: int = 200, headers: dict[str, str] | None = None) -> Response:
+def _fhir_response(resource: Json, status: int = 200, headers: dict[str, str] | None = None) -> Response:
     return JSONResponse(resource, status, {"Cache-Control": "no-store"} | (headers or {}), "application/fhir+json")

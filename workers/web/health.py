@@ -1,4 +1,8 @@
-"""Answer monitoring systems: `/live`, `/ready` and `/metrics`. Every role opens this address."""
+"""Serve `/live`, `/ready` and `/metrics` to monitoring systems. Every process does so, whatever its roles.
+
+A snapshot is the cached state of the database, together with the operator alerts (``needs``) that are firing. A sweep is a
+scheduled job.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ from workers.operator_tools.write_probe import WriteProbe
 from workers.web.snapshot import PROBE_SECONDS, Snapshots
 
 _PATIENCE_SECONDS = 2.0
+"""How long an endpoint waits for the database."""
 
 NEED = prometheus_client.Gauge("pmp_need", "Whether this needs a person.", ["need", "urgency"])
 OPEN = prometheus_client.Gauge("pmp_open", "What is not finished. Counting outgoing ones stops at 1000.", ["what"])
@@ -29,38 +34,49 @@ SWEEP = prometheus_client.Gauge("pmp_sweep_last_success_timestamp_seconds", "Las
 
 
 def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapshots: Snapshots | None) -> Starlette:
-    """Return the application. Only the web role has ``snapshots``: one process reports the numbers of the whole site."""
+    """Return the web application with the three endpoints.
+
+    Args:
+        store: the database.
+        consuming: returns, for each queue of this process, whether RabbitMQ is delivering from it.
+        snapshots: set only in the web role, so that one process reports the metrics of the whole site.
+    """
     probe = WriteProbe(store, PROBE_SECONDS)
 
-    async def try_store() -> None:
+    async def check_database() -> None:
         await store.read(overview.is_ready)
-        if (why := await probe.why_full(factory.now())) is not None:
-            raise StoreFull(why)
+        disk_full_reason = await probe.why_full(factory.now())  # The probe attempts a small write.
+        if disk_full_reason is not None:
+            raise StoreFull(disk_full_reason)
 
     async def live(_: Request) -> Response:
         return PlainTextResponse("The process answers.\n")
 
     async def ready(_: Request) -> Response:
-        if (why := await _why_away(try_store)) is not None:
-            return PlainTextResponse(f"{why}\n", 503)
-        if idle := [queue for queue, is_consuming in consuming().items() if not is_consuming]:
-            return PlainTextResponse(f"RabbitMQ does not deliver from: {', '.join(idle)}.\n", 503)
+        failure = await _call_database(check_database)
+        if failure is not None:
+            return PlainTextResponse(f"{failure}\n", 503)
+        idle_queues = [queue for queue, is_consuming in consuming().items() if not is_consuming]
+        if idle_queues:
+            return PlainTextResponse(f"RabbitMQ does not deliver from: {', '.join(idle_queues)}.\n", 503)
         return PlainTextResponse("Ready.\n")
 
     async def metrics(_: Request) -> Response:
-        if snapshots is not None and await _why_away(lambda: _report(snapshots)) is not None:
-            for gauge in (NEED, OPEN, OLDEST):  # without an answer of the store, no value is better than an old one
-                gauge.clear()
+        if snapshots is not None:
+            failure = await _call_database(lambda: _update_gauges(snapshots))
+            if failure is not None:
+                for gauge in (NEED, OPEN, OLDEST):  # A missing value is better than a stale one.
+                    gauge.clear()
         return Response(prometheus_client.generate_latest(), media_type=prometheus_client.CONTENT_TYPE_LATEST)
 
     return Starlette(routes=[Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)])
 
 
-async def _why_away(ask: Callable[[], Awaitable[object]]) -> str | None:
-    """Ask the store. Return why it does not answer, or None."""
+async def _call_database(operation: Callable[[], Awaitable[object]]) -> str | None:
+    """Run a database operation with a timeout. Return the reason for its failure, or None if it succeeded."""
     try:
         async with asyncio.timeout(_PATIENCE_SECONDS):
-            await ask()
+            await operation()
     except PmpError as error:
         return str(error)
     except TimeoutError:
@@ -68,26 +84,31 @@ async def _why_away(ask: Callable[[], Awaitable[object]]) -> str | None:
     return None
 
 
-async def _report(snapshots: Snapshots) -> None:
-    seen = await snapshots.latest()
-    present = {need.name for need in seen.needs}
-    for name, one in HELP.items():
-        NEED.labels(name, one.urgency).set(name in present)
-    _report_open(seen)
-    for sweep in seen.status.sweeps:
-        if sweep.ran_at is not None:
-            SWEEP.labels(sweep.sweep).set(sweep.ran_at.timestamp())
+async def _update_gauges(snapshots: Snapshots) -> None:
+    snapshot = await snapshots.latest()
+    firing_alerts = {alert.name for alert in snapshot.needs}
+    for alert_name, alert_help in HELP.items():
+        NEED.labels(alert_name, alert_help.urgency).set(alert_name in firing_alerts)
+    _update_unfinished_gauges(snapshot)
+    for last_run in snapshot.status.sweeps:
+        if last_run.ran_at is not None:
+            SWEEP.labels(last_run.sweep).set(last_run.ran_at.timestamp())
 
 
-def _report_open(seen: Snapshot) -> None:
-    status, now = seen.status, seen.status.seen_at
-    found = dict.fromkeys(("waiting", "failed", "mail", "event", "answer", "backlog"), (0, now))
-    rows = [("waiting", one.count, one.oldest_at) for one in status.waiting]
-    rows += [("failed", one.count, one.oldest_at) for one in status.causes]
-    rows += [(one.channel, one.count, one.oldest_at or now) for one in status.outbox]
-    rows += [("backlog", one.count, one.oldest_at) for one in status.backlog]
-    for what, count, oldest_at in rows:
-        found[what] = (found[what][0] + count, min(found[what][1], oldest_at))
-    for what, (count, oldest_at) in found.items():
-        OPEN.labels(what).set(count)
-        OLDEST.labels(what).set((now - oldest_at).total_seconds())
+def _update_unfinished_gauges(snapshot: Snapshot) -> None:
+    """Set the number of unfinished messages in each category, and the age of the oldest."""
+    status = snapshot.status
+    now = status.seen_at
+    groups = [("waiting", deferred.count, deferred.oldest_at) for deferred in status.waiting]
+    groups += [("failed", dead_letters.count, dead_letters.oldest_at) for dead_letters in status.causes]
+    groups += [(outgoing.channel, outgoing.count, outgoing.oldest_at or now) for outgoing in status.outbox]
+    groups += [("backlog", unprocessed.count, unprocessed.oldest_at) for unprocessed in status.backlog]
+
+    counts = dict.fromkeys(("waiting", "failed", "mail", "event", "answer", "backlog"), 0)
+    oldest_times = dict.fromkeys(counts, now)
+    for category, count, oldest_at in groups:
+        counts[category] += count
+        oldest_times[category] = min(oldest_times[category], oldest_at)
+    for category, count in counts.items():
+        OPEN.labels(category).set(count)
+        OLDEST.labels(category).set((now - oldest_times[category]).total_seconds())

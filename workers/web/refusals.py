@@ -1,4 +1,4 @@
-"""Notice when the HTTP entrance turns many clients away with 503."""
+"""Raise an operator alert when the HTTP API returns many 503 responses."""
 
 from __future__ import annotations
 
@@ -12,24 +12,24 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from store.operations.intake import part_of
 from workers.infrastructure.service_loop import Failures
 
-_MANY = 5
-_WITHIN = timedelta(minutes=2)
+_ALERT_THRESHOLD = 5
+_WINDOW = timedelta(minutes=2)
 
 
 @dataclass(slots=True)
 class Refusals:
-    """Counts the answers 503 of an application. ``failures`` takes the result to the store."""
+    """Counts an application's 503 responses. ``failures`` records component failures in the database."""
 
     failures: Failures
-    _last: deque[datetime] = field(default_factory=lambda: deque(maxlen=_MANY))
+    _latest_503_times: deque[datetime] = field(default_factory=lambda: deque(maxlen=_ALERT_THRESHOLD))
 
     def watching(self, app: ASGIApp) -> ASGIApp:
-        """Return the application with counted answers. This is a middleware."""
+        """Wrap an application in the middleware that counts its 503 responses."""
 
         async def watched(scope: Scope, receive: Receive, send: Send) -> None:
             async def count(message: Message) -> None:
                 if message.get("status") == HTTPStatus.SERVICE_UNAVAILABLE:
-                    self._last.append(self.failures.clock())
+                    self._latest_503_times.append(self.failures.clock())
                 await send(message)
 
             await app(scope, receive, count)
@@ -37,8 +37,13 @@ class Refusals:
         return watched
 
     async def run_once(self) -> int:
-        """Report whether there were many. Return 0, because there is never more to do."""
-        are_many = len(self._last) == _MANY and self.failures.clock() - self._last[0] <= _WITHIN
-        fault = f"The HTTP API answered {_MANY} or more requests with 503 within 2 minutes" if are_many else None
-        await self.failures.report(part_of("http", self.failures.machine), fault)
+        """Report the failure, or its end. Return 0, which tells the service loop that no more work is pending."""
+        failure = None
+        if (
+            len(self._latest_503_times) == _ALERT_THRESHOLD
+            and self.failures.clock() - self._latest_503_times[0] <= _WINDOW
+        ):
+            failure = f"The HTTP API answered {_ALERT_THRESHOLD} or more requests with 503 within 2 minutes"
+        component = part_of("http", self.failures.machine)
+        await self.failures.report(component, failure)
         return 0

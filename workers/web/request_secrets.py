@@ -1,7 +1,9 @@
-"""Seal the passwords of HTTP requests, so that the same request always becomes the same message.
+"""Seal the passwords in HTTP requests, so that the same request always becomes the same message.
 
-The inbox compares the bytes of a message. The boxes depend only on the request, a private key and the time of the first attempt.
-The store keeps that key's id and that time, so every process makes the same boxes, also after a restart or with a newer key.
+To seal a secret is to encrypt it so that only the workers can read it. The workers detect duplicates by comparing the bytes of
+messages, so a retry must produce the same ciphertext. It therefore depends only on the request, a private key and the time of the
+first attempt. The database stores that key's ID and that time (a ``Sealing``), so every process produces the same ciphertext,
+even after a restart or a key rotation.
 """
 
 from __future__ import annotations
@@ -22,57 +24,68 @@ from store.messaging.sealings import Sealing
 
 
 class RequestSecrets:
-    """Hold one request, whose body may have secrets in plain text.
+    """One request, whose body may have secrets in plain text.
 
     Raises:
-        Malformed: the kind has secrets, and the body is compressed.
+        Malformed: this kind of message has secrets, and the body is compressed.
     """
 
     def __init__(self, envelope: Envelope, vault: Vault, now: datetime) -> None:
-        self._envelope, self._vault, self._now = envelope, vault, now
-        names = sealed_fields(kinds()[envelope.kind])
-        if names and envelope.content_encoding:
+        self._envelope = envelope
+        self._vault = vault
+        self._now = now
+        secret_fields = sealed_fields(kinds()[envelope.kind])
+        if secret_fields and envelope.content_encoding:
             raise Malformed(
                 "Send this kind without a content encoding.", field="content_encoding", code="wrong_content_encoding"
             )
-        self._fields = _fields_of(envelope.body) if names else {}
-        self._plain = {
+        self._fields = _parse_fields(envelope.body) if secret_fields else {}
+        self._plaintext_secrets = {
             name: value
             for name, value in self._fields.items()
-            if name in names and isinstance(value, str) and not is_sealed(value)
+            if name in secret_fields and isinstance(value, str) and not is_sealed(value)
         }
 
     def sealed_now(self) -> Envelope:
-        """Return the message for a check of its fields. Nothing is stored."""
-        return self._sealed(self._new()) if self._plain else self._envelope
+        """Return the message sealed with the current key and time, for validation only. Nothing is stored."""
+        return self._seal(self._new_sealing()) if self._plaintext_secrets else self._envelope
 
     async def sealed_as_at_first(self, store: Store) -> Envelope:
-        """Return the message to publish.
+        """Return the message to publish, sealed with the key and time of the first attempt.
 
         Raises:
-            StoreAway: the first attempt cannot be looked up.
+            StoreAway: the database is unavailable, so the first attempt cannot be looked up.
         """
-        if not self._plain:
+        if not self._plaintext_secrets:
             return self._envelope
-        new = self._new()
-        first = await store.write(lambda tx: sealings.first(tx, *self._envelope.key, new))
-        return self._sealed(first if self._vault.has_key(first.key_id) else new)
+        new_sealing = self._new_sealing()
+        sender, message_id = self._envelope.key
+        # This stores the new sealing unless the message already has one, and returns the one that is stored.
+        first_sealing = await store.write(lambda tx: sealings.first(tx, sender, message_id, new_sealing))
+        if self._vault.has_key(first_sealing.key_id):
+            return self._seal(first_sealing)
+        return self._seal(new_sealing)
 
-    def _new(self) -> Sealing:
+    def _new_sealing(self) -> Sealing:
         return Sealing(self._vault.sealing_key.key_id, self._now)
 
-    def _sealed(self, sealing: Sealing) -> Envelope:
-        one, boxes = self._envelope, {}
-        for name, secret in self._plain.items():
+    def _seal(self, sealing: Sealing) -> Envelope:
+        envelope = self._envelope
+        ciphertexts = {}
+        for name, secret in self._plaintext_secrets.items():
             contents = Contents(
-                sender=one.sender, kind=one.kind, message_id=one.message_id, sealed_at=sealing.sealed_at, secret=secret
+                sender=envelope.sender,
+                kind=envelope.kind,
+                message_id=envelope.message_id,
+                sealed_at=sealing.sealed_at,
+                secret=secret,
             )
-            boxes[name] = self._vault.seal_repeatably(contents, sealing.key_id)
-        return replace(one, body=to_json(self._fields | boxes))
+            ciphertexts[name] = self._vault.seal_repeatably(contents, sealing.key_id)
+        return replace(envelope, body=to_json(self._fields | ciphertexts))
 
 
-def _fields_of(body: bytes) -> dict[str, object]:
-    """Return the fields of a JSON object. Any other body has none, and decoding it explains why."""
+def _parse_fields(body: bytes) -> dict[str, object]:
+    """Return the fields of a JSON object. Any other body has no fields here, and is rejected later, when it is decoded."""
     try:
         fields = from_json(plain_json(body))
     except ValueError:

@@ -1,4 +1,8 @@
-"""Open the addresses of a process: health and metrics for every role; the console and the HTTP entrance for the role ``web``."""
+"""Start the web servers of a process: health and metrics for every role, and the console and HTTP API for the role ``web``.
+
+A role is one job that a process performs, such as ``worker`` or ``web``. The console is the operators' web interface. Settings
+call the HTTP API the "entrance".
+"""
 
 from __future__ import annotations
 
@@ -51,63 +55,74 @@ async def web_services(
     consuming: Callable[[], Mapping[str, bool]],
     stopping: asyncio.Event,
 ) -> AsyncIterator[list[Coroutine[None, None, None]]]:
-    """Yield what serves the addresses of this process. Other work goes on if an address is taken.
+    """Open this process's ports, and yield the coroutines that serve them. Other roles keep working if a port is in use.
+
+    ``consuming`` returns, for each queue of this process, whether RabbitMQ is delivering from it.
 
     Raises:
-        Misconfigured: the console would be open to other machines, a certificate cannot be used, or serving is all that this
-            process does and it cannot.
+        Misconfigured: the console would be exposed insecurely, a certificate is unusable, or ``web`` is the only role and
+            cannot open its ports.
     """
     if "web" in roles:
         refuse_open_console(settings)
     refuse_open_entrance(settings)
     services: list[Work] = []
-    # The console has its own connection, so that a page never waits for the workers of this process.
+    # The console has its own database connection, so that a page never waits for the workers of this process.
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(open_store(settings))
         failures = Failures(store, now, settings.machine)
-        servers = _Servers(failures, stopping)
+        servers = _ServerTasks(failures, stopping)
         snapshots = Snapshots(store, settings.programme, now) if "web" in roles else None
         if snapshots is not None:
-            console = _opened("console", settings.console_listen, settings.console_certificate, stack)
-            front = _opened("entrance", settings.entrance_listen, settings.entrance_certificate, stack)
-            if len(roles) == 1 and console.listening is None:
-                raise Misconfigured(
-                    f"The console cannot open {settings.console_listen or 'any address'} (PMP_CONSOLE_LISTEN)."
-                )
-            if len(roles) == 1 and front.listen and front.listening is None:
-                raise Misconfigured(f"The HTTP API cannot open {front.listen} (PMP_ENTRANCE_LISTEN).")
+            console = _open_address("console", settings.console_listen, settings.console_certificate, stack)
+            api_address = _open_address("entrance", settings.entrance_listen, settings.entrance_certificate, stack)
+            if len(roles) == 1:
+                _require_open_ports(console, api_address)
             if console.listening is not None:
-                services += servers.of(
-                    "The console", console, console_app(_site(settings, store, processor, snapshots))
-                )
+                site = _build_site(settings, store, processor, snapshots)
+                services += servers.serve_and_check("The console", console, console_app(site))
             if settings.entrance_listen:
-                entrance = Entrance(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
-                stack.push_async_callback(entrance.close)
-                app = entrance.app(fhir(entrance, store, _portal_page(settings), settings.programme))
-                refusals = Refusals(failures)
-                app.add_middleware(refusals.watching)
-                services += [*servers.of("The HTTP API", front, app), servers.check("refusals", refusals.run_once)]
-        if (health := _opened("health", settings.health_listen, None, stack)).listening is not None:
-            services += servers.of("The health endpoint", health, health_app(store, consuming, snapshots))
+                api = Entrance(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
+                stack.push_async_callback(api.close)
+                fhir_routes = fhir(api, store, _portal_url_builder(settings), settings.programme)
+                app = api.app(fhir_routes)
+                counter_of_503s = Refusals(failures)
+                app.add_middleware(counter_of_503s.watching)
+                services += servers.serve_and_check("The HTTP API", api_address, app)
+                services.append(servers.repeat_check("refusals", counter_of_503s.run_once))
+        health = _open_address("health", settings.health_listen, None, stack)
+        if health.listening is not None:
+            services += servers.serve_and_check("The health endpoint", health, health_app(store, consuming, snapshots))
         yield services
+
+
+def _require_open_ports(console: _Address, api: _Address) -> None:
+    """Refuse to start if the console has no port, or if the HTTP API is configured and has none."""
+    if console.listening is None:
+        raise Misconfigured(f"The console cannot open {console.listen or 'any address'} (PMP_CONSOLE_LISTEN).")
+    if api.listen and api.listening is None:
+        raise Misconfigured(f"The HTTP API cannot open {api.listen} (PMP_ENTRANCE_LISTEN).")
 
 
 @dataclass(frozen=True, slots=True)
 class _Address:
-    """``listening`` is None if the address is empty or taken."""
+    """The address of one server."""
 
     name: str
     listen: str
+    """The configured ``host:port``."""
     listening: socket.socket | None
+    """The bound socket, or None if the address is not configured or is in use."""
     certificate: Certificate | None
 
-    def fault(self) -> str | None:
+    def describe_failure(self) -> str | None:
+        """Return what is wrong with the port or the certificate, or None."""
         if self.listening is None:
             return f"{self.listen} (PMP_{self.name.upper()}_LISTEN) was taken at the start, or is not on this machine"
         return self.certificate.check() if self.certificate else None
 
 
-def _opened(name: str, listen: str, certificate_file: Path | None, stack: AsyncExitStack) -> _Address:
+def _open_address(name: str, listen: str, certificate_file: Path | None, stack: AsyncExitStack) -> _Address:
     certificate = load_certificate(certificate_file if listen else None, f"PMP_{name.upper()}_CERTIFICATE", now)
     if (listening := bound(listen, name)) is not None:
         stack.enter_context(listening)
@@ -115,41 +130,44 @@ def _opened(name: str, listen: str, certificate_file: Path | None, stack: AsyncE
 
 
 @dataclass(frozen=True, slots=True)
-class _Servers:
-    """Makes the services of addresses. Each raises ``server_fails`` if it cannot serve."""
+class _ServerTasks:
+    """Creates the coroutines of servers. A server that cannot work raises the operator alert ``server_fails``."""
 
     failures: Failures
+    """Records component failures in the database."""
     stopping: asyncio.Event
 
-    def of(self, what: str, address: _Address, app: Starlette) -> list[Work]:
-        """Return the server and its regular check."""
+    def serve_and_check(self, label: str, address: _Address, app: Starlette) -> list[Work]:
+        """Return the coroutines of a server's periodic check and, if its port is open, of the server itself."""
         host = socket.gethostname()
-        place = f"{address.name} {address.listen} on {host}"  # without the process id, so that a restart ends the alert
+        # The name has no process ID, so that a restart clears the alert.
+        server_name = f"{address.name} {address.listen} on {host}"
 
         async def check() -> int:
-            await self.failures.clear(f"{SERVER_ENDED} {place}")
-            fault = address.fault()
-            await self.failures.report(f"server_fails {place}", fault and f"On {host}: {fault}")
-            return 0
+            await self.failures.clear(f"{SERVER_ENDED} {server_name}")
+            failure = address.describe_failure()
+            await self.failures.report(f"server_fails {server_name}", failure and f"On {host}: {failure}")
+            return 0  # No more work is pending.
 
-        services = [self.check(f"check of the {address.name}", check)]
+        services = [self.repeat_check(f"check of the {address.name}", check)]
         if address.listening is not None:
-            context = address.certificate.context if address.certificate else None
-            serving = serve(app, address.listening, self.stopping, certificate=context)
-            # Its own ``Failures``, so that a last turn of the check does not take the report back.
-            report_end = partial(Failures(self.failures.store, now, host).report, f"{SERVER_ENDED} {place}")
-            services.append(watched(f"{what} on {host}", serving, self.stopping, report_end))
+            ssl_context = address.certificate.context if address.certificate else None
+            serving = serve(app, address.listening, self.stopping, certificate=ssl_context)
+            # A separate ``Failures`` keeps a final run of the check from clearing this report.
+            exit_failures = Failures(self.failures.store, now, host)
+            report_end = partial(exit_failures.report, f"{SERVER_ENDED} {server_name}")
+            services.append(watched(f"{label} on {host}", serving, self.stopping, report_end))
         return services
 
-    def check(self, name: str, run_once: Callable[[], Awaitable[int]]) -> Work:
-        """Return the loop of a regular check."""
+    def repeat_check(self, name: str, run_once: Callable[[], Awaitable[int]]) -> Work:
+        """Return a coroutine that runs a check periodically."""
         return run_until_stopped(
             name, run_once, stopping=self.stopping, failures=self.failures, poll_seconds=CHECK_SECONDS
         )
 
 
-def _portal_page(settings: Settings) -> Callable[..., str] | None:
-    """Return what makes the address of a page, if the site has a portal. The default address is only an example."""
+def _portal_url_builder(settings: Settings) -> Callable[..., str] | None:
+    """Return the function that builds portal URLs, or None without a portal. The default portal URL is only a placeholder."""
     return pages(settings.portal_url, settings.portal_pages) if "portal_url" in settings.model_fields_set else None
 
 
@@ -159,47 +177,56 @@ def refuse_open_console(settings: Settings) -> None:
     Raises:
         Misconfigured: names the setting that is missing or wrong.
     """
-    url, issuer = settings.console_url, settings.oidc_issuer
-    is_elsewhere = bool(url) and not is_loopback(urlsplit(url).netloc)
-    listens_elsewhere = bool(settings.console_listen) and not is_loopback(settings.console_listen)
-    unencrypted = why_unencrypted("console", settings.console_listen, settings.console_certificate, url or None)
-    faults = [
-        (listens_elsewhere and not is_elsewhere, "Other machines can reach PMP_CONSOLE_LISTEN, so set PMP_CONSOLE_URL."),
-        (bool(unencrypted), unencrypted),
-        (is_elsewhere and not issuer, "Operators sign in through an identity provider: set PMP_OIDC_ISSUER."),
-        (bool(issuer) and not (settings.oidc_client_id and settings.console_rights and url),
-         "With PMP_OIDC_ISSUER, also set PMP_OIDC_CLIENT_ID, PMP_CONSOLE_RIGHTS and PMP_CONSOLE_URL."),
-        (bool(issuer) and find_spec("authlib") is None, "PMP_OIDC_ISSUER needs more libraries. In a clone of "
-         "this project, run: pip install '.[oidc]'."),
-    ]  # fmt: skip
-    if why := [text for is_wrong, text in faults if is_wrong]:
-        raise Misconfigured(f"The console cannot be opened to other machines like this. {why[0]}")
+    if remedy := _find_console_mistake(settings):
+        raise Misconfigured(f"The console cannot be opened to other machines like this. {remedy}")
     try:
-        refuse_unverified_address(issuer, settings.unverified_hosts)
+        refuse_unverified_address(settings.oidc_issuer, settings.unverified_hosts)
     except ValueError as error:
         raise Misconfigured(f"PMP_OIDC_ISSUER: {error}.") from None
+
+
+def _find_console_mistake(settings: Settings) -> str | None:
+    """Return the first change that the console's settings need, or None."""
+    url = settings.console_url
+    has_remote_url = bool(url) and not is_loopback(urlsplit(url).netloc)
+    listens_remotely = bool(settings.console_listen) and not is_loopback(settings.console_listen)
+    if listens_remotely and not has_remote_url:
+        return "Other machines can reach PMP_CONSOLE_LISTEN, so set PMP_CONSOLE_URL."
+    if tls_remedy := why_unencrypted("console", settings.console_listen, settings.console_certificate, url or None):
+        return tls_remedy
+    if not settings.oidc_issuer:
+        return "Operators sign in through an identity provider: set PMP_OIDC_ISSUER." if has_remote_url else None
+    if not (settings.oidc_client_id and settings.console_rights and url):
+        return "With PMP_OIDC_ISSUER, also set PMP_OIDC_CLIENT_ID, PMP_CONSOLE_RIGHTS and PMP_CONSOLE_URL."
+    if find_spec("authlib") is None:
+        return "PMP_OIDC_ISSUER needs more libraries. In a clone of this project, run: pip install '.[oidc]'."
+    return None
 
 
 def refuse_open_entrance(settings: Settings) -> None:
     """Refuse to take passwords from a network without encryption (rule 63).
 
     Raises:
-        Misconfigured: other machines can reach the entrance, but it has no certificate.
+        Misconfigured: other machines can reach the HTTP API, but it has no certificate.
     """
     address = settings.entrance_listen
-    if why := why_unencrypted("entrance", address, settings.entrance_certificate):
-        raise Misconfigured(f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). {why}")
+    if remedy := why_unencrypted("entrance", address, settings.entrance_certificate):
+        raise Misconfigured(f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). {remedy}")
 
 
-def _site(settings: Settings, store: Store, processor: Processor, snapshots: Snapshots) -> Site:
-    async def rehearse_here(numbers: Sequence[int]) -> Rehearsal:
-        return await rehearse(replace(processor, store=store, wake=lambda: None), numbers)
+def _build_site(settings: Settings, store: Store, processor: Processor, snapshots: Snapshots) -> Site:
+    """Return the state that all pages of the console share."""
 
-    return Site(store, settings, processor.programme, now, snapshots, Sessions(store, now), rehearse_here)
+    async def dry_run_replay(dead_letter_numbers: Sequence[int]) -> Rehearsal:
+        console_processor = replace(processor, store=store, wake=lambda: None)  # A dry run has nothing to send.
+        return await rehearse(console_processor, dead_letter_numbers)
+
+    return Site(store, settings, processor.programme, now, snapshots, Sessions(store, now), dry_run_replay)
 
 
 async def new_link(store: Store, settings: Settings, rights: Collection[Right] = RIGHTS) -> str:
-    """Return a link that signs an operator in once, within 10 minutes. It also helps when the identity provider is away."""
+    """Return a one-time sign-in link, valid for 10 minutes. It also works while the identity provider is unavailable."""
     secret = secrets.token_urlsafe(24)
     await store.write(lambda tx: sign_ins.add(tx, secret, settings.operator, rights, now()))
-    return f"{settings.console_url or f'http://{settings.console_listen}'}/sign-in/{secret}"
+    base_url = settings.console_url or f"http://{settings.console_listen}"
+    return f"{base_url}/sign-in/{secret}"

@@ -1,4 +1,4 @@
-"""Read the state of the store for all viewers at once."""
+"""Cache a snapshot of the database's state and of the operator alerts, which the console and the metrics share."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from handlers.program.policy import Policy
 from store.contract import Store
 from workers.operator_tools.write_probe import WriteProbe
 
-_FRESH = timedelta(seconds=2)
-"""Within this time all viewers share one answer, so that ten of them cost as much as one."""
+_CACHE_LIFETIME = timedelta(seconds=2)
+"""Within this time all viewers share one snapshot, so that ten of them cost no more than one."""
 PROBE_SECONDS = 1.0
-"""How long an answer waits for a trial write. Monitoring gets its answer within two seconds."""
+"""How long to wait for the trial write that detects a full disk. Monitoring must get its response within two seconds."""
 
 
 @dataclass(slots=True)
 class Snapshots:
-    """Keeps the last state that was read."""
+    """Caches the latest snapshot."""
 
     store: Store
     policy: Policy
     clock: Callable[[], datetime]
-    _last: Snapshot | None = None
+    _cached: Snapshot | None = None
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     _probe: WriteProbe = field(init=False)
 
@@ -37,15 +37,15 @@ class Snapshots:
         """Return the state of the store, two seconds old at most.
 
         Raises:
-            StoreAway: it cannot be read now.
+            StoreAway: the database is unavailable.
         """
         async with self._lock:
             now = self.clock()
-            if self._last is None or now - self._last.status.seen_at > _FRESH:
+            if self._cached is None or now - self._cached.status.seen_at > _CACHE_LIFETIME:
                 stored = await self.store.read(lambda tx: operator_alerts.look(tx, self.policy, now))
-                self._last = await self._probe.complete(stored)
-            return self._last
+                self._cached = await self._probe.complete(stored)  # Adds an alert if the trial write fails.
+            return self._cached
 
     def forget(self) -> None:
-        """Read again next time, because an operator has changed something."""
-        self._last = None
+        """Drop the cached snapshot, because an operator has changed something."""
+        self._cached = None

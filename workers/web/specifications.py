@@ -1,4 +1,9 @@
-"""Describe all kinds of messages for programs: OpenAPI for the HTTP entrance, AsyncAPI for RabbitMQ."""
+"""Generate the API specifications: OpenAPI for the HTTP API, and AsyncAPI for RabbitMQ.
+
+A kind is a message type, and each has a pydantic model. The model's ``returns`` is the type of the result in a successful reply
+(``Answer``), and its ``refuses_with`` is the type of the result in a rejection. A sealed result is encrypted to the client's
+``answer_key``. ASAP is the pharmacy industry's file format for dispensation records.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,9 @@ from workers.broker.topology import EVENTS, INBOUND
 Document = dict[str, Any]
 
 _REFERENCE = "#/components/schemas/{model}"
-_ABOUT = "Messages to a prescription monitoring programme. A message takes effect once, however often it is sent."
+_API_DESCRIPTION = (
+    "Messages to a prescription monitoring programme. A message takes effect once, however often it is sent."
+)
 _PROBLEM_JSON = "application/problem+json"
 _PROBLEM: Document = {
     "type": "object",
@@ -41,24 +48,30 @@ _PROBLEM: Document = {
 }
 
 
-_FILE: Document = {
+_FILE_CONTENT: Document = {
     BYTES: {"schema": {"type": "string", "format": "binary", "description": f"An ASAP file. {ASAP} is accepted too."}}
 }
-"""Generators know this media type, but not that of ASAP."""
+"""Code generators know the generic binary media type, but not that of ASAP."""
 
 
 def openapi() -> Document:
-    """Return the OpenAPI description of the HTTP entrance."""
+    """Return the OpenAPI specification of the HTTP API."""
+    paths = {f"/messages/{kind}": {"post": _operation(model)} for kind, model in kinds().items()}
+    paths["/messages/{kind}"] = {"post": _check_operation()}
+    paths["/answers/{key}"] = {"get": _answer_operation()}
     return {
         "openapi": "3.1.0",
-        "info": {"title": "PMP Workers", "version": version("pmp"), "description": _ABOUT},
+        "info": {"title": "PMP Workers", "version": version("pmp"), "description": _API_DESCRIPTION},
         "x-portal-pages": _portal_pages(),
         "security": [{"broker_user": []}],
-        "paths": {f"/messages/{kind}": {"post": _operation(model)} for kind, model in kinds().items()}
-        | {"/messages/{kind}": {"post": _check_operation()}, "/answers/{key}": {"get": _answer_operation()}},
+        "paths": paths,
         "components": {
             "securitySchemes": {"broker_user": {"type": "http", "scheme": "basic"}},
-            "parameters": {"Key": _key("header", "Idempotency-Key"), "Wait": _wait(), "FileName": _file_name()},
+            "parameters": {
+                "Key": _key_parameter("header", "Idempotency-Key"),
+                "Wait": _wait_parameter(),
+                "FileName": _file_name_parameter(),
+            },
             "responses": _responses(),
             "schemas": _schemas(plain_secrets=True) | {"Problem": _PROBLEM} | _typed_problems(),
         },
@@ -66,7 +79,7 @@ def openapi() -> Document:
 
 
 def _portal_pages() -> Document:
-    """Describe the pages that e-mails link to. A portal must serve those with a path."""
+    """Describe the pages that emails link to. A portal must serve those with a path."""
     secrets = {name: {"secret_in_fragment_for": kind} for name, kind in SECRET_PAGES.items()}
     return {name: {"address": address, **secrets.get(name, {})} for name, address in PAGES.items()}
 
@@ -95,11 +108,12 @@ def _operation(model: type[Message]) -> Document:
     body: Document = {JSON: {"schema": _reference(model.__name__)}}
     parameters = ["Key", "Wait"]
     if model.content_type == ASAP:
-        body, parameters = _FILE, [*parameters, "FileName"]
+        body = _FILE_CONTENT
+        parameters.append("FileName")
     return {
         "operationId": model.kind,
         "summary": _summary(model),
-        "description": _about_results(model),
+        "description": _describe_sealed_result(model),
         "tags": [model.family],
         "parameters": [{"$ref": f"#/components/parameters/{name}"} for name in parameters],
         "requestBody": {"required": True, "content": body},
@@ -121,24 +135,25 @@ def result_type(model: type[Message]) -> type[BaseModel] | None:
 
 
 @cache
-def _answer_with(result: type[BaseModel] | None) -> type[Answer]:
+def _typed_answer_model(result: type[BaseModel] | None) -> type[Answer]:
     if result is None:
         return Answer
-    about = f"An answer whose result is a {result.__name__}."
+    description = f"An answer whose result is a {result.__name__}."
     optional: Any = result | None
-    return create_model(f"AnswerWith{result.__name__}", __base__=Answer, __doc__=about, result=(optional, None))
+    return create_model(f"AnswerWith{result.__name__}", __base__=Answer, __doc__=description, result=(optional, None))
 
 
-def _answers_to(model: type[Message]) -> list[str]:
+def _answer_type_names(model: type[Message]) -> list[str]:
     """Return the names of the types of answer that a kind can get."""
     results = [result for result in (result_type(model), model.refuses_with) if result]
-    return list(dict.fromkeys(_answer_with(result).__name__ for result in results)) or ["Answer"]
+    distinct_names = dict.fromkeys(_typed_answer_model(result).__name__ for result in results)
+    return list(distinct_names) or ["Answer"]
 
 
 def _typed_responses(model: type[Message]) -> Document:
     responses: Document = {}
     if result := result_type(model):
-        content = {JSON: {"schema": _reference(_answer_with(result).__name__)}}
+        content = {JSON: {"schema": _reference(_typed_answer_model(result).__name__)}}
         responses["200"] = {"description": "The message took effect.", "content": content}
     if model.refuses_with:
         content = {_PROBLEM_JSON: {"schema": _reference(f"ProblemWith{model.refuses_with.__name__}")}}
@@ -155,8 +170,8 @@ def _typed_problems() -> Document:
     }
 
 
-def _about_results(model: type[Message]) -> str:
-    """Say what an encrypted answer contains, for the tools that show no extension."""
+def _describe_sealed_result(model: type[Message]) -> str:
+    """Describe the content of an encrypted reply, for tools that do not display OpenAPI extensions."""
     if (content := sealed_content(model)) is None:
         return ""
     return f"`result.sealed` is encrypted to `answer_key`. It contains a {content.__name__} (see the schemas)."
@@ -190,59 +205,61 @@ def _check_operation() -> Document:
 
 
 def _answer_operation() -> Document:
-    about = "From the Location of a 202. Without it, a message that no worker has taken yet is not found."
+    description = "From the Location of a 202. Without it, a message that no worker has taken yet is not found."
     return {
         "operationId": "answer",
         "summary": "Return the answer to a message that you sent.",
         "parameters": [
-            _key("path", "key"),
-            {"name": "receipt", "in": "query", "description": about, "schema": {"type": "string"}},
+            _key_parameter("path", "key"),
+            {"name": "receipt", "in": "query", "description": description, "schema": {"type": "string"}},
         ],
         "responses": _RESPONSES,
     }
 
 
-def _key(place: str, name: str) -> Document:
-    about = "Your own id of the message. If you send the message again, use the same id."
+def _key_parameter(location: str, name: str) -> Document:
+    description = "Your own id of the message. If you send the message again, use the same id."
     return {
-        "name": name, "in": place, "required": True, "description": about,
+        "name": name,
+        "in": location,
+        "required": True,
+        "description": description,
         "schema": {"type": "string", "minLength": 1, "maxLength": 255},
-    }  # fmt: skip
+    }
 
 
-def _wait() -> Document:
-    about = "How many seconds to wait for the result, such as wait=30. Default: 10. At most 60."
-    return {"name": "Prefer", "in": "header", "description": about, "schema": {"type": "string"}}
+def _wait_parameter() -> Document:
+    description = "How many seconds to wait for the result, such as wait=30. Default: 10. At most 60."
+    return {"name": "Prefer", "in": "header", "description": description, "schema": {"type": "string"}}
 
 
-def _file_name() -> Document:
-    about = 'The name to use in reports, as in attachment; filename="monday.dat".'
-    return {"name": "Content-Disposition", "in": "header", "description": about, "schema": {"type": "string"}}
+def _file_name_parameter() -> Document:
+    description = 'The name to use in reports, as in attachment; filename="monday.dat".'
+    return {"name": "Content-Disposition", "in": "header", "description": description, "schema": {"type": "string"}}
 
 
 def asyncapi() -> Document:
     """Return the AsyncAPI description of the messages that RabbitMQ accepts, their answers, and the events."""
-    answers = sorted({"Answer", *(name for model in kinds().values() for name in _answers_to(model))})
+    answer_types = sorted({"Answer", *(name for model in kinds().values() for name in _answer_type_names(model))})
+
+    channels = {kind: _channel(kind, INBOUND, model.__name__) for kind, model in kinds().items()}
+    answer_references = {name: {"$ref": f"#/components/messages/{name}"} for name in answer_types}
+    channels["answers"] = {"address": None, "messages": answer_references}
+    channels["events"] = _channel("#", EVENTS, *events())
+
+    operations = {kind: _receive_operation(model) for kind, model in kinds().items()}
+    operations["events"] = {"action": "send", "channel": {"$ref": "#/channels/events"}}
+
+    messages = {model.__name__: _message(model) for model in kinds().values()}
+    messages |= {name: {"payload": _reference(name)} for name in answer_types}
+    messages |= _events()
     return {
         "asyncapi": "3.1.0",
-        "info": {"title": "PMP Workers", "version": version("pmp"), "description": _ABOUT},
+        "info": {"title": "PMP Workers", "version": version("pmp"), "description": _API_DESCRIPTION},
         "defaultContentType": JSON,
-        "channels": {kind: _channel(kind, INBOUND, model.__name__) for kind, model in kinds().items()}
-        | {
-            "answers": {
-                "address": None,
-                "messages": {name: {"$ref": f"#/components/messages/{name}"} for name in answers},
-            }
-        }
-        | {"events": _channel("#", EVENTS, *events())},
-        "operations": {kind: _receive(model) for kind, model in kinds().items()}
-        | {"events": {"action": "send", "channel": {"$ref": "#/channels/events"}}},
-        "components": {
-            "messages": {model.__name__: _message(model) for model in kinds().values()}
-            | {name: {"payload": _reference(name)} for name in answers}
-            | _events(),
-            "schemas": _schemas(plain_secrets=False),
-        },
+        "channels": channels,
+        "operations": operations,
+        "components": {"messages": messages, "schemas": _schemas(plain_secrets=False)},
     }
 
 
@@ -254,19 +271,19 @@ def _events() -> Document:
 
 
 def payload_of(fields: Mapping[str, str]) -> Document:
-    """Return the JSON Schema of an event with these fields."""
-    properties = {name: _field(content) for name, content in fields.items()}
-    required = [name for name, content in fields.items() if not content.endswith(", if any")]
+    """Return the JSON Schema of an event, given the type of each field as ``messages/events.toml`` spells it."""
+    properties = {name: _event_field_schema(field_type) for name, field_type in fields.items()}
+    required = [name for name, field_type in fields.items() if not field_type.endswith(", if any")]
     return {"type": "object", "required": required, "properties": properties}
 
 
-def _field(content: str) -> Document:
-    if content in _CONTENTS:
-        return _CONTENTS[content]
-    return {"enum": content.split(" | ")}
+def _event_field_schema(field_type: str) -> Document:
+    if field_type in _EVENT_FIELD_SCHEMAS:
+        return _EVENT_FIELD_SCHEMAS[field_type]
+    return {"enum": field_type.split(" | ")}
 
 
-_CONTENTS: Mapping[str, Document] = {
+_EVENT_FIELD_SCHEMAS: Mapping[str, Document] = {
     "text": {"type": "string"},
     "text?": {"type": ["string", "null"]},
     "number": {"type": "integer"},
@@ -278,19 +295,19 @@ _CONTENTS: Mapping[str, Document] = {
 """The JSON Schema for each word in ``messages/events.toml``."""
 
 
-def _channel(key: str, exchange: str, *messages: str) -> Document:
+def _channel(routing_key: str, exchange: str, *messages: str) -> Document:
     return {
-        "address": key,
+        "address": routing_key,
         "messages": {message: {"$ref": f"#/components/messages/{message}"} for message in messages},
         "bindings": {"amqp": {"is": "routingKey", "exchange": {"name": exchange, "type": "topic", "durable": True}}},
     }
 
 
-def _receive(model: type[Message]) -> Document:
+def _receive_operation(model: type[Message]) -> Document:
     reply = {
         "address": {"location": "$message.header#/reply_to"},
         "channel": {"$ref": "#/channels/answers"},
-        "messages": [{"$ref": f"#/channels/answers/messages/{name}"} for name in _answers_to(model)],
+        "messages": [{"$ref": f"#/channels/answers/messages/{name}"} for name in _answer_type_names(model)],
     }
     channel = {"$ref": f"#/channels/{model.kind}"}
     return {"action": "receive", "channel": channel, "reply": reply, **_sealed_extension(model)}
@@ -301,9 +318,12 @@ def _message(model: type[Message]) -> Document:
     if model.content_type == ASAP:
         payload = {"type": "string", "description": "An ASAP file."}
     return {
-        "name": model.kind, "summary": _summary(model), "contentType": model.content_type, "payload": payload,
+        "name": model.kind,
+        "summary": _summary(model),
+        "contentType": model.content_type,
+        "payload": payload,
         "correlationId": {"location": "$message.header#/message_id"},
-    }  # fmt: skip
+    }
 
 
 def _summary(model: type[Message]) -> str:
@@ -311,30 +331,43 @@ def _summary(model: type[Message]) -> str:
 
 
 def _schemas(*, plain_secrets: bool) -> Document:
-    """Return the JSON Schema of all messages and answers. The HTTP entrance also accepts secrets in plain text."""
-    models: list[type[BaseModel]] = [
-        Answer,
-        *(content for model in kinds().values() if (content := sealed_content(model))),
-        *(_answer_with(result) for model in kinds().values() for result in (result_type(model), model.refuses_with)),
-        *(model for model in kinds().values() if model.content_type == JSON),
-    ]
-    _, found = models_json_schema([(model, "validation") for model in dict.fromkeys(models)], ref_template=_REFERENCE)
-    schemas: dict[str, Any] = found["$defs"]
+    """Return the JSON Schema of all messages and replies. ``plain_secrets`` is for the HTTP API, which accepts unsealed ones."""
+    models = _collect_models()
+    _, combined = models_json_schema([(model, "validation") for model in models], ref_template=_REFERENCE)
+    schemas: dict[str, Any] = combined["$defs"]
     # These two are plain dictionaries in Python, because released clients index them.
     schemas["Submission"]["properties"]["report"] = _reference("SubmissionReport")
     schemas["OpenError"]["properties"]["faults"]["items"] = _reference("ReportedFault")
-    for key, schema in schemas.items():
-        if "__" in key:  # Two modules have a class of this name, and generators name their classes after the titles.
-            schema["title"] = class_prefix(key.split("__")[-2]) + schema["title"]
+    for schema_name, schema in schemas.items():
+        # If two modules have a class of the same name, pydantic names the schemas ``package__module__Class``. Their titles must
+        # differ too, because code generators name their classes after the titles.
+        if "__" in schema_name:
+            module_name = schema_name.split("__")[-2]
+            schema["title"] = class_prefix(module_name) + schema["title"]
         for name, field in schema.get("properties", {}).items():
             _describe_default(field)
-            if plain_secrets and field.get("writeOnly"):
+            is_secret = field.get("writeOnly")
+            if plain_secrets and is_secret:
                 schema["properties"][name] = {
                     "type": "string",
                     "writeOnly": True,
                     "description": "In plain text, or sealed.",
                 }
     return schemas
+
+
+def _collect_models() -> list[type[BaseModel]]:
+    """Return each model that needs a schema, once: replies, the content of sealed results, and JSON messages."""
+    message_models = kinds().values()
+    models: list[type[BaseModel]] = [Answer]
+    for model in message_models:
+        if content := sealed_content(model):
+            models.append(content)
+    for model in message_models:
+        models.append(_typed_answer_model(result_type(model)))
+        models.append(_typed_answer_model(model.refuses_with))
+    models += [model for model in message_models if model.content_type == JSON]
+    return list(dict.fromkeys(models))
 
 
 def _describe_default(field: Document) -> None:

@@ -1,4 +1,4 @@
-"""The page Actions."""
+"""The console page Actions: the audit trail of what operators did."""
 
 from __future__ import annotations
 
@@ -10,25 +10,29 @@ from store.contract import Row
 from store.operations import overview
 from workers.web.console.request_context import Visit
 
-_ACTS_MAX: Final = 200
+_ACTIONS_MAX: Final = 200
+_MINUTE_CHARS: Final = len("2026-12-27T10:15")
 
 
 async def actions_page(visit: Visit) -> Response:
-    """Show what operators did and why."""
-    rows = await visit.site.store.read(lambda tx: overview.newest_acts(tx, most=_ACTS_MAX))
+    """Show what operators did and why. The entries of one bulk action become one line with a count."""
+    entries = await visit.site.store.read(lambda tx: overview.newest_acts(tx, most=_ACTIONS_MAX))
     lines: list[tuple[Row, int]] = []
-    for row in rows:
-        if lines and _is_same(lines[-1][0], row):
-            lines[-1] = (lines[-1][0], lines[-1][1] + 1)
-        else:
-            lines.append((row, 1))
-    proof = (await visit.site.snapshots.latest()).status.proof
-    return await visit.page("actions", "Actions of operators", proof=proof, lines=lines)
+    for entry in entries:
+        if lines:
+            first_entry, count = lines[-1]
+            if _is_same_bulk_action(first_entry, entry):
+                lines[-1] = (first_entry, count + 1)
+                continue
+        lines.append((entry, 1))
+    snapshot = await visit.site.snapshots.latest()
+    integrity_check = snapshot.status.proof
+    return await visit.page("actions", "Actions of operators", proof=integrity_check, lines=lines)
 
 
-def _is_same(one: Row, other: Row) -> bool:
-    """Return whether two lines are parts of one bulk action: the same act with the same reason in the same minute."""
+def _is_same_bulk_action(entry: Row, other: Row) -> bool:
+    """Return whether two entries have the same action, operator and reason, and were made in the same minute."""
     return (
-        all(one[name] == other[name] for name in ("act", "operator", "why"))
-        and one["acted_at"][:16] == other["acted_at"][:16]
+        all(entry[column] == other[column] for column in ("act", "operator", "why"))
+        and entry["acted_at"][:_MINUTE_CHARS] == other["acted_at"][:_MINUTE_CHARS]
     )

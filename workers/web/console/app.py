@@ -1,4 +1,8 @@
-"""The console's addresses: which page, and which right it needs."""
+"""The routes of the console, which is the operators' web interface.
+
+Each route requires one permission (``Right``): ``look`` to view pages, ``act`` to change something, or ``reveal`` to see the
+content of a failed message.
+"""
 
 from __future__ import annotations
 
@@ -61,9 +65,12 @@ ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
 
 def console_app(site: Site) -> Starlette:
     """Return the application of the console."""
-    routes = [Route(path, guarded(site, right, handler), methods=[method]) for method, path, right, handler in ROUTES]
+    routes = [
+        Route(path, guarded(site, permission, handler), methods=[method])
+        for method, path, permission, handler in ROUTES
+    ]
     if site.settings.oidc_issuer:
-        from workers.web.console.identity import IdentityProvider  # noqa: PLC0415 - its libraries are an extra
+        from workers.web.console.identity import IdentityProvider  # noqa: PLC0415 - its libraries are optional
 
         routes += IdentityProvider(site).routes()
     return Starlette(
@@ -75,11 +82,12 @@ def console_app(site: Site) -> Starlette:
             Mount("/static", StaticFiles(packages=[("workers.web.console", "static")])),
         ],
         middleware=[Middleware(Guard, url=site.settings.console_url)],
-        exception_handlers={PmpError: partial(_away, site)},
+        exception_handlers={PmpError: partial(_show_unavailable_page, site)},
     )
 
 
 async def _sign_in(site: Site, request: Request) -> Response:
+    """Sign an operator in with a one-time link from the command line."""
     cookie = await site.sessions.use_link(request.path_params["secret"])
     if cookie is None:
         return signed_out(site, 403, "This link was used already, or it is older than 10 minutes.")
@@ -88,13 +96,13 @@ async def _sign_in(site: Site, request: Request) -> Response:
 
 async def _sign_out(site: Site, request: Request) -> Response:
     site.sessions.end(request.cookies.get(site.cookie, ""))
-    answer = signed_out(site, 200)
-    answer.delete_cookie(site.cookie, secure=site.is_encrypted)
-    return answer
+    response = signed_out(site, 200)
+    response.delete_cookie(site.cookie, secure=site.is_encrypted)
+    return response
 
 
-async def _away(site: Site, _: Request, error: Exception) -> Response:
-    """Say that a key is missing, or that the database does not answer. The page that is open keeps its last state."""
+async def _show_unavailable_page(site: Site, _: Request, error: Exception) -> Response:
+    """Explain that the audit key is missing or the database is unavailable. An open page keeps showing its last state."""
     template = "key_missing.html" if isinstance(error, AuditKeyMissing) else "away.html"
     text = site.templates.get_template(template).render(why=safe_text.words(str(error)))
     return HTMLResponse(text, 503)

@@ -1,8 +1,8 @@
-"""The page Broker."""
+"""The console page Broker: the state of RabbitMQ's queues, and the checks of `pmp doctor`."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from starlette.responses import Response
 
@@ -17,36 +17,55 @@ from workers.web.console.request_context import Examined, Visit
 
 
 async def broker_page(visit: Visit) -> Response:
-    """Show each queue with its messages and its workers."""
-    seen = await visit.site.snapshots.latest()
-    stopped = {one.part: one for one in seen.pauses}
-    settings, why = visit.site.settings, None
-    found: Sequence[Depth] = ()
-    try:
-        if url := settings.amqp_url.get_secret_value():
-            found = await depths(url, management_of(settings))
-        else:
-            why = "PMP_AMQP_URL is empty."
-    except PmpError as error:
-        why = str(error)
-    unread = [one for one in found if one.depth is not None and not one.consumers and one.name not in stopped]
-    if why is not None:
-        title = "RabbitMQ does not answer" if url else "No RabbitMQ is set"
-    elif unread:
-        title = f"Nobody reads {safe_text.counted(len(unread), 'queue')}"
+    """Show each queue with its number of messages and consumers."""
+    snapshot = await visit.site.snapshots.latest()
+    pauses_by_component = {pause.part: pause for pause in snapshot.pauses}
+    settings = visit.site.settings
+    url = settings.amqp_url.get_secret_value()
+    queues: Sequence[Depth] = ()
+    failure = None if url else "PMP_AMQP_URL is empty."
+    if url:
+        try:
+            queues = await depths(url, management_of(settings))
+        except PmpError as error:
+            failure = str(error)
+    if failure is None:
+        title = _summarize_consumers(queues, pauses_by_component.keys())
     else:
-        title = "All queues are read"
-    last = visit.site.examined
-    wrong = [finding for finding in last.findings if finding.severity != "good"] if last else []
+        title = "RabbitMQ does not answer" if url else "No RabbitMQ is set"
+
+    # A paused component that is neither a relay nor a scheduled job is a queue. It can be resumed while RabbitMQ is down.
+    paused_queues = set(pauses_by_component) - RELAYS.keys() - sweeps().keys()
+    queue_names = sorted({queue.name for queue in queues} | paused_queues)
+    last_check = visit.site.examined
+    problems = [finding for finding in last_check.findings if finding.severity != "good"] if last_check else []
+    advice = remedy(problems).removeprefix("→ ").replace("`", "")  # Remove the formatting for terminals.
     return await visit.page(
-        "broker", title, why=why, queues=found, pauses=stopped, relays=RELAYS,
-        parts=sorted({queue.name for queue in found} | {*stopped} - RELAYS.keys() - sweeps().keys()),
-        examined=last, wrong=wrong, remedy=remedy(wrong).removeprefix("→ ").replace("`", ""),
-    )  # fmt: skip
+        "broker",
+        title,
+        why=failure,
+        queues=queues,
+        pauses=pauses_by_component,
+        relays=RELAYS,
+        parts=queue_names,
+        examined=last_check,
+        wrong=problems,
+        remedy=advice,
+    )
+
+
+def _summarize_consumers(queues: Sequence[Depth], paused_names: Collection[str]) -> str:
+    """Say how many queues have no consumer although they are not paused."""
+    unconsumed = [
+        queue for queue in queues if queue.depth is not None and not queue.consumers and queue.name not in paused_names
+    ]
+    if unconsumed:
+        return f"Nobody reads {safe_text.counted(len(unconsumed), 'queue')}"
+    return "All queues are read"
 
 
 async def examine(visit: Visit) -> Response:
-    """Let the doctor check RabbitMQ. The next page shows what it found."""
+    """Run the RabbitMQ checks of `pmp doctor`. The next page shows the findings."""
     try:
         findings = await examine_broker(visit.site.settings)
     except PmpError as error:

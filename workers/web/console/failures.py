@@ -1,4 +1,9 @@
-"""The pages about failures: all causes, and one cause with Rehearse, Try one, Replay and Discard."""
+"""The console pages about failed messages: the list of causes, and the page of one cause.
+
+A cause groups the messages that failed for the same reason. A message that has used up its retries is a dead letter, which has a
+number. After fixing a cause, the operator takes three steps: rehearse (a dry run that is rolled back), try one message for real,
+and replay all. The operator can also discard them. Replays are executed by relays, which are background processes.
+"""
 
 from __future__ import annotations
 
@@ -21,134 +26,188 @@ from workers.web.console.request_context import Tried, Visit
 from workers.web.console.safe_text import Shown
 
 REHEARSED_MAX: Final = 200
-_PER_SECOND: Final = 20.0
+_REPLAYS_PER_SECOND: Final = 20.0
 _LISTED_MAX = 20
-_TRY_SECONDS, _LOOK_SECONDS = 8.0, 0.2
+_TRY_SECONDS = 8.0
+"""How long the step "Try one" waits for the message's outcome."""
+_POLL_SECONDS = 0.2
 
 
 class _Failures:
-    """The messages of one cause: those that have failed, and those that are tried again. One of the two exists."""
+    """The messages of one cause: its dead letters, and those that are still being retried. At least one group exists."""
 
     def __init__(self, failed: Cause | None, retried: Cause | None) -> None:
-        self.failed, self.retried = failed, retried
-        both = [cause for cause in (failed, retried) if cause is not None]
-        self.newest = max(both, key=lambda cause: cause.newest_at)
-        self.first_at = min(cause.first_at for cause in both)
-        self.is_arriving = any(cause.recent for cause in both)
+        self.failed = failed
+        self.retried = retried
+        groups = [group for group in (failed, retried) if group is not None]
+        self.newest = max(groups, key=lambda group: group.newest_at)
+        self.first_at = min(group.first_at for group in groups)
+        self.is_arriving = any(group.recent for group in groups)
+        """Whether messages were added in the last ten minutes."""
 
 
 async def failures_page(visit: Visit) -> Response:
-    """List the causes, also of messages that are still tried again: they show a bug minutes before the first failure."""
+    """List the causes. Messages that are still being retried count too: they reveal a bug minutes before any dead letter."""
     status = (await visit.site.snapshots.latest()).status
-    failed = {cause.cause: cause for cause in status.causes}
-    retried = {cause.cause: cause for cause in status.waiting if cause.is_retried}
+    failed = {group.cause: group for group in status.causes}
+    retried = {group.cause: group for group in status.waiting if group.is_retried}
     rows = [_Failures(failed.get(cause), retried.get(cause)) for cause in failed | retried]
     rows.sort(key=lambda row: not row.is_arriving)
-    number = sum(one.count for one in status.causes)
-    title = f"{safe_text.counted(number, 'message')} failed" if number else "No message has failed"
+    failed_count = sum(group.count for group in status.causes)
+    title = f"{safe_text.counted(failed_count, 'message')} failed" if failed_count else "No message has failed"
     return await visit.page("failures", title, rows=rows)
 
 
 async def cause_page(visit: Visit) -> Response:
-    """Show one cause, and lead from the repair to the replay."""
+    """Show one cause, and guide the operator through the three steps."""
     cause = visit.request.path_params["cause"]
     status = (await visit.site.snapshots.latest()).status
-    failed = next((found for found in status.causes if found.cause == cause), None)
-    retried = next((found for found in status.waiting if found.cause == cause), None)
+    failed = _find_group(status.causes, cause)
+    retried = _find_group(status.waiting, cause)
     if failed is None and retried is None:
         return await visit.page("solved", "These failures are solved")
-    rows = await visit.site.store.read(lambda tx: dead_letters.newest_of_cause(tx, cause, most=_LISTED_MAX))
-    failures, number = _Failures(failed, retried), failed.count if failed else 0
-    kind = safe_text.kind(failures.newest.kind)
-    counted = safe_text.counted(number, f"{kind} message")
-    title = f"{counted} failed" if number else f"{kind} messages fail and are tried again"
-    rehearsal, tried = visit.site.rehearsals.get(cause), visit.site.tries.get(cause)
+    newest_letters = await visit.site.store.read(lambda tx: dead_letters.newest_of_cause(tx, cause, most=_LISTED_MAX))
+    # The form sends this number back, so that an action leaves out dead letters that arrive after the page was shown.
+    last_letter_number = max((letter["no"] for letter in newest_letters), default=0)
+    failures = _Failures(failed, retried)
+    failed_count = failed.count if failed else 0
+    last_rehearsal = visit.site.rehearsals.get(cause)
+    last_try = visit.site.tries.get(cause)
     return await visit.page(
-        "cause", title, failures=failures, number=number, rows=rows, upto=max((row["no"] for row in rows), default=0),
-        rehearsed=min(number, REHEARSED_MAX), rehearsal=rehearsal, outcomes=_outcomes(rehearsal) if rehearsal else (),
-        tried=tried, old_relays=old_relays(status, failed) if failed else (), lasts=timedelta(seconds=number / _PER_SECOND),
-        step=3 if tried is not None and tried.is_good else 2 if rehearsal is not None and rehearsal.has_success else 1,
-    )  # fmt: skip
+        "cause",
+        _format_title(failures, failed_count),
+        failures=failures,
+        number=failed_count,
+        rows=newest_letters,
+        upto=last_letter_number,
+        rehearsed=min(failed_count, REHEARSED_MAX),
+        rehearsal=last_rehearsal,
+        outcomes=_list_outcomes(last_rehearsal) if last_rehearsal else (),
+        tried=last_try,
+        old_relays=old_relays(status, failed) if failed else (),
+        lasts=timedelta(seconds=failed_count / _REPLAYS_PER_SECOND),  # The duration of a full replay.
+        step=_current_step(last_rehearsal, last_try),
+    )
+
+
+def _find_group(groups: Sequence[Cause], cause: str) -> Cause | None:
+    return next((group for group in groups if group.cause == cause), None)
+
+
+def _format_title(failures: _Failures, failed_count: int) -> str:
+    kind = safe_text.kind(failures.newest.kind)
+    if not failed_count:
+        return f"{kind} messages fail and are tried again"
+    messages = safe_text.counted(failed_count, f"{kind} message")
+    return f"{messages} failed"
+
+
+def _current_step(last_rehearsal: Rehearsal | None, last_try: Tried | None) -> int:
+    """Return the step to highlight: 1 to rehearse, 2 to try one message, or 3 to replay all."""
+    if last_try is not None and last_try.is_good:
+        return 3
+    if last_rehearsal is not None and last_rehearsal.has_success:
+        return 2
+    return 1
 
 
 def old_relays(status: Status, failed: Cause) -> Sequence[Shown]:
-    """Return the running relays that started before the last failure. They execute replays, so they may fail again."""
-    return [Shown(one.machine) for one in running(status) if "relay" in one.roles and one.started_at < failed.newest_at]
+    """Return the running relays that started before the last failure. They may lack the fix, so a replay may fail again."""
+    return [
+        Shown(process.machine)
+        for process in running(status)
+        if "relay" in process.roles and process.started_at < failed.newest_at
+    ]
 
 
 async def decide(visit: Visit) -> Response:
     """Do what the operator chose for a cause: rehearse, try one, replay or discard."""
-    cause, chosen = visit.request.path_params["cause"], visit.field("do")
-    path, upto = f"/failures/{cause}", max(visit.numbers("upto"), default=0)
     site = visit.site
-    numbers = await site.store.read(lambda tx: dead_letters.numbers_of_cause(tx, cause, upto=upto))
-    if not numbers:
+    cause = visit.request.path_params["cause"]
+    path = f"/failures/{cause}"
+    button = visit.field("do")
+    last_letter_number = max(visit.numbers("upto"), default=0)
+    letter_numbers = await site.store.read(lambda tx: dead_letters.numbers_of_cause(tx, cause, upto=last_letter_number))
+    if not letter_numbers:
         return visit.refuse(path, "Nothing was done. These failures are not open any more.")
-    if chosen == "rehearse":
-        site.rehearsals[cause] = await site.rehearse(numbers[:REHEARSED_MAX])
+    if button == "rehearse":
+        site.rehearsals[cause] = await site.rehearse(letter_numbers[:REHEARSED_MAX])
         return visit.go(path, "Rehearsed. Nothing was changed.")
     decision = visit.decision()
-    return visit.refuse(path) if decision is None else await _perform(visit, chosen, numbers, decision)
+    if decision is None:  # The operator gave no reason for the audit trail.
+        return visit.refuse(path)
+    return await _perform_action(visit, button, letter_numbers, decision)
 
 
-async def _perform(visit: Visit, chosen: str, numbers: Sequence[int], decision: Decision) -> Response:
-    cause, site = visit.request.path_params["cause"], visit.site
-    path, messages = f"/failures/{cause}", safe_text.counted(len(numbers), "message")
-    match chosen:
+async def _perform_action(context: Visit, button: str, letter_numbers: Sequence[int], decision: Decision) -> Response:
+    site = context.site
+    cause = context.request.path_params["cause"]
+    path = f"/failures/{cause}"
+    messages = safe_text.counted(len(letter_numbers), "message")
+    match button:
         case "try":
-            tried = site.tries[cause] = replace(await _try_one(visit, numbers[0], decision), why=decision.why)
-            return visit.go(path, tried.text, is_refusal=not tried.is_good)
+            result = await _try_one(context, letter_numbers[0], decision)
+            site.tries[cause] = replace(result, why=decision.why)  # The form offers this reason again for the replay.
+            return context.go(path, result.text, is_refusal=not result.is_good)
         case "replay":
-            pace = spaced(visit.now, per_second=_PER_SECOND, defer_days=site.programme.policy.defer_days)
-            await _start_action(visit, REPLAY.perform(site.store, numbers, decision, pace))
-            return visit.go(path, f"{messages} will run again, {_PER_SECOND:g} a second.")
+            due_times = spaced(context.now, per_second=_REPLAYS_PER_SECOND, defer_days=site.programme.policy.defer_days)
+            await _start_action(context, REPLAY.perform(site.store, letter_numbers, decision, due_times))
+            return context.go(path, f"{messages} will run again, {_REPLAYS_PER_SECOND:g} a second.")
         case "discard":
-            await _start_action(visit, DISCARD.perform(site.store, numbers, decision))
-            return visit.go("/failures", f"{messages} will be discarded.")
-    return visit.refuse(path, "Nothing was done. Choose one of the buttons.")
+            await _start_action(context, DISCARD.perform(site.store, letter_numbers, decision))
+            return context.go("/failures", f"{messages} will be discarded.")
+    return context.refuse(path, "Nothing was done. Choose one of the buttons.")
 
 
-async def _start_action(visit: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
+async def _start_action(context: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
     """Wait for the first transaction, so that the operator sees if the action cannot be done. Do the rest in the background."""
     await anext(results)
-    visit.site.in_background(_finish_action(visit, results))
+    context.site.in_background(_finish_action(context, results))
 
 
-async def _finish_action(visit: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
+async def _finish_action(context: Visit, results: AsyncIterator[tuple[int, bool]]) -> None:
     """Act on each dead letter. If the process ends meanwhile, the rest stays open, and the operator decides again."""
     async for _ in results:
-        visit.site.snapshots.forget()
+        context.site.snapshots.forget()
 
 
-async def _try_one(visit: Visit, no: int, decision: Decision) -> Tried:
+async def _try_one(context: Visit, letter_number: int, decision: Decision) -> Tried:
     """Replay one dead letter and wait for its outcome."""
-    store, begun_at = visit.site.store, visit.now
-    row = await store.read(lambda tx: dead_letters.get(tx, no))
-    pace = spaced(begun_at, per_second=1, defer_days=visit.site.programme.policy.defer_days)
-    done = [was_possible async for _, was_possible in REPLAY.perform(store, [no], decision, pace)]
-    if row is None or done != [True]:
+    store = context.site.store
+    begun_at = context.now
+    letter = await store.read(lambda tx: dead_letters.get(tx, letter_number))
+    due_times = spaced(begun_at, per_second=1, defer_days=context.site.programme.policy.defer_days)
+    results = REPLAY.perform(store, [letter_number], decision, due_times)
+    were_replayed = [was_replayed async for _, was_replayed in results]
+    if letter is None or were_replayed != [True]:
         return Tried(Shown("Another operator has decided about this message."), is_good=False)
-    seq: int = row["seq"]
-    while visit.now - begun_at < timedelta(seconds=_TRY_SECONDS):
+    seq: int = letter["seq"]  # The message's sequence number in the inbox.
+    while context.now - begun_at < timedelta(seconds=_TRY_SECONDS):
         message = await store.read(lambda tx: message_history.get(tx, seq))
         state = message["state"] if message is not None else "waiting"
         if state == "done":
-            return Tried(Shown(f"Message {seq} succeeded after {safe_text.span(visit.now - begun_at)}."), is_good=True)
+            return Tried(
+                Shown(f"Message {seq} succeeded after {safe_text.span(context.now - begun_at)}."), is_good=True
+            )
         if state != "waiting":
-            word = "was refused" if state == "refused" else "failed again"
-            return Tried(Shown(f"Message {seq} {word}. Open it to see why."), is_good=False)
-        waits = await store.read(lambda tx: deferred.reason_to_wait(tx, seq))
-        if waits is not None and waits["code"] != "replayed":
+            outcome = "was refused" if state == "refused" else "failed again"
+            return Tried(Shown(f"Message {seq} {outcome}. Open it to see why."), is_good=False)
+        deferral = await store.read(lambda tx: deferred.reason_to_wait(tx, seq))
+        # The code "replayed" means that the message is still waiting for a relay. Any other means that it was deferred again.
+        if deferral is not None and deferral["code"] != "replayed":
             return Tried(Shown(f"Message {seq} did not succeed. It waits for another try."), is_good=False)
-        await asyncio.sleep(_LOOK_SECONDS)
+        await asyncio.sleep(_POLL_SECONDS)
     return Tried(Shown(f"Message {seq} has not run yet. Does a relay run?"), is_good=False)
 
 
-def _outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
-    """Return whether each outcome is good, its number and its words. The good ones come first."""
-    found = [(True, rehearsal.done, "would succeed")] if rehearsal.done else []
-    found += [(True, rehearsal.mails, "e-mails would be sent")] if rehearsal.mails else []
-    found += [(False, number, f"would be refused ({code})") for code, number in rehearsal.refused.most_common()]
-    found += [(False, number, f"would wait ({code})") for code, number in rehearsal.waiting.most_common()]
-    found += [(False, number, f"would fail again ({what})") for what, number in rehearsal.failed.most_common()]
-    return found
+def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
+    """Return each outcome of a dry run as (is good, count, description). The good outcomes come first."""
+    outcomes = []
+    if rehearsal.done:
+        outcomes.append((True, rehearsal.done, "would succeed"))
+    if rehearsal.mails:
+        outcomes.append((True, rehearsal.mails, "e-mails would be sent"))
+    outcomes += [(False, count, f"would be refused ({code})") for code, count in rehearsal.refused.most_common()]
+    outcomes += [(False, count, f"would wait ({code})") for code, count in rehearsal.waiting.most_common()]
+    outcomes += [(False, count, f"would fail again ({error})") for error, count in rehearsal.failed.most_common()]
+    return outcomes

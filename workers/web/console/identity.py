@@ -1,4 +1,8 @@
-"""Sign operators in through the identity provider of their organisation (OpenID Connect, code flow with PKCE)."""
+"""Sign operators in to the console through their organization's identity provider (OpenID Connect, code flow with PKCE).
+
+A setting maps the provider's groups to permissions (``Right``): ``look`` to view pages, ``act`` to change something, and
+``reveal`` to see the content of a failed message.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +28,9 @@ from workers.web.console.sign_in_causes import why_failed, why_no_rights
 
 log = structlog.get_logger("pmp.web")
 
-_PATIENCE_SECONDS: Final = 10
-_AT_THE_PROVIDER_SECONDS: Final = 600
-_NAMES = ("preferred_username", "email")
+_TIMEOUT_SECONDS: Final = 10
+_SIGN_IN_SECONDS_MAX: Final = 600
+_NAME_CLAIMS = ("preferred_username", "email")
 """Claims with a name that people can read. At some providers, users can change it to that of a colleague."""
 
 
@@ -44,39 +48,47 @@ class IdentityProvider:
             client_kwargs={
                 "scope": self._settings.oidc_scopes,
                 "code_challenge_method": "S256",
-                "timeout": _PATIENCE_SECONDS,
+                "timeout": _TIMEOUT_SECONDS,
                 "verify": client_context(),
             },
         )
 
     def routes(self) -> Sequence[Route]:
-        """Return both addresses. Only they use this cookie, which ties the answer to the browser that asked."""
+        """Return the sign-in and callback routes. Only they use the cookie that ties a callback to the browser that began."""
         is_secure = self._settings.console_url.startswith("https:")
         cookie = Middleware(
-            SessionMiddleware, secret_key=secrets.token_urlsafe(), max_age=_AT_THE_PROVIDER_SECONDS,
-            session_cookie="__Host-pmp-sign-in" if is_secure else "pmp-sign-in", https_only=is_secure,
-        )  # fmt: skip
+            SessionMiddleware,
+            secret_key=secrets.token_urlsafe(),
+            max_age=_SIGN_IN_SECONDS_MAX,
+            session_cookie="__Host-pmp-sign-in" if is_secure else "pmp-sign-in",
+            https_only=is_secure,
+        )
         return [
-            Route("/sign-in", self._leave, methods=["GET"], middleware=[cookie]),
-            Route("/signed-in", self._come_back, methods=["GET"], middleware=[cookie]),
+            Route("/sign-in", self._redirect_to_provider, methods=["GET"], middleware=[cookie]),
+            Route("/signed-in", self._handle_callback, methods=["GET"], middleware=[cookie]),
         ]
 
-    async def _leave(self, request: Request) -> Response:
+    async def _redirect_to_provider(self, request: Request) -> Response:
         try:
-            answer: Response = await self._client.authorize_redirect(request, f"{self._settings.console_url}/signed-in")
+            response: Response = await self._client.authorize_redirect(
+                request, f"{self._settings.console_url}/signed-in"
+            )
         except (HTTPError, OAuthError, ValueError, RuntimeError) as error:
-            return self._failed(error, "The sign-in cannot begin.")
-        return answer
+            return self._show_failure(error, "The sign-in cannot begin.")
+        return response
 
-    async def _come_back(self, request: Request) -> Response:
+    async def _handle_callback(self, request: Request) -> Response:
         try:
             token = await self._client.authorize_access_token(request)
             claims: dict[str, object] = dict(token["userinfo"])
-            if self._settings.oidc_groups not in claims and await self._has_userinfo():  # some tell groups only there
-                more = await self._client.userinfo(token=token)
-                claims |= more if more.get("sub") == claims["sub"] else {}
+            groups_claim = self._settings.oidc_groups
+            # Some providers send the groups only from their userinfo endpoint.
+            if groups_claim not in claims and await self._has_userinfo():
+                userinfo = await self._client.userinfo(token=token)
+                if userinfo.get("sub") == claims["sub"]:
+                    claims |= userinfo
         except (HTTPError, OAuthError, JoseError, KeyError, ValueError, RuntimeError) as error:
-            return self._failed(error, "The identity provider did not sign you in.")
+            return self._show_failure(error, "The identity provider did not sign you in.")
         rights = rights_of(claims, self._settings)
         if not rights:
             cause = why_no_rights(claims, self._settings)
@@ -84,31 +96,36 @@ class IdentityProvider:
             return signed_out(
                 self._site, 403, f"You are signed in, but none of your groups may use the console. {cause}"
             )
-        return signed_in(self._site, self._site.sessions.begin(operator_of(claims), rights))
+        session_cookie = self._site.sessions.begin(operator_of(claims), rights)
+        return signed_in(self._site, session_cookie)
 
     async def _has_userinfo(self) -> bool:
         return "userinfo_endpoint" in await self._client.load_server_metadata()
 
-    def _failed(self, error: Exception, what: str) -> Response:
+    def _show_failure(self, error: Exception, summary: str) -> Response:
         cause = why_failed(error)
         log.warning("sign_in_failed", reason=cause, error=type(error).__name__, where=places(error))
-        return signed_out(self._site, 502, f"{what} {cause}")
+        return signed_out(self._site, 502, f"{summary} {cause}")
 
 
 def operator_of(claims: Mapping[str, object]) -> str:
     """Return the name for the audit trail. It ends with ``sub``, which never changes and belongs to one person."""
-    name = next((f"{claims[one]} " for one in _NAMES if claims.get(one)), "")
+    name = next((f"{claims[claim]} " for claim in _NAME_CLAIMS if claims.get(claim)), "")
     return f"{name}({claims['sub']})"
 
 
 def rights_of(claims: Mapping[str, object], settings: WebSettings) -> frozenset[Right]:
-    """Return what an operator may do. Who may act or reveal may also look.
+    """Return an operator's permissions. Any other permission implies ``look``.
 
-    A provider sends one group as a text, and several as a list.
+    A provider sends a single group as a string, and several as a list.
     """
-    groups = claims.get(settings.oidc_groups) or ()
-    found = [groups] if isinstance(groups, str) else groups
-    if not isinstance(found, Sequence):
+    claim_value = claims.get(settings.oidc_groups) or ()
+    groups = [claim_value] if isinstance(claim_value, str) else claim_value
+    if not isinstance(groups, Sequence):
         return frozenset()
-    rights = {right for group in found for right in settings.console_rights.get(str(group), ())}
-    return frozenset(rights | {"look"} if rights else ())
+    rights: set[Right] = set()
+    for group in groups:
+        rights.update(settings.console_rights.get(str(group), ()))
+    if rights:
+        rights.add("look")
+    return frozenset(rights)

@@ -1,4 +1,8 @@
-"""The pages about messages: the newest, one message with all that happened, and the search."""
+"""The console pages that find a message, show its history, and act on it if it has failed.
+
+``seq`` is a message's sequence number in the inbox, which is the table of processed messages. The backlog holds messages that
+were received but not yet processed. A failed message has a dead letter, whose number forms send in the field ``no``.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from store.operations import message_history, unprocessed
 from store.operations.message_attempts import WORDS
 from store.operations.message_history import MessageHistory
 from store.operations.unprocessed import Received
-from workers.operator_tools.operator_actions import (  # fmt: skip
+from workers.operator_tools.operator_actions import (
     DISCARD,
     REPLAY,
     open_dead_letter,
@@ -37,81 +41,112 @@ REVEALED_SECONDS: Final = 120
 async def find(visit: Visit) -> Response:
     """Go to the message with an id, or list the messages about a ticket, an account or a file."""
     reference = visit.field("reference")
-    found, waiting = await visit.site.store.read(lambda tx: _with_reference(tx, reference)) if reference else ((), ())
-    if not found and not waiting:
+    processed: Sequence[MessageHistory] = ()
+    in_backlog: Sequence[Received] = ()
+    if reference:
+        processed, in_backlog = await visit.site.store.read(lambda tx: _find_by_reference(tx, reference))
+    if not processed and not in_backlog:
         has_backlog = (await visit.site.snapshots.latest()).status.backlog
         return visit.refuse("/messages", _NOT_PROCESSED if has_backlog else _NOT_RECEIVED)
-    if len(found) == 1 and not waiting:
-        return visit.go(f"/messages/{found[0].seq}", "Found one message.")
-    listed = [
-        ListedMessage(one.seq, one.kind, one.state, one.sender, one.message_id, one.events[0].at) for one in found
-    ]
-    listed += [ListedMessage(None, one.kind, RECEIVED, one.sender, one.message_id, one.received_at) for one in waiting]
+    if len(processed) == 1 and not in_backlog:
+        return visit.go(f"/messages/{processed[0].seq}", "Found one message.")
+    matches = []
+    for history in processed:
+        received_at = history.events[0].at
+        matches.append(
+            ListedMessage(history.seq, history.kind, history.state, history.sender, history.message_id, received_at)
+        )
+    for message in in_backlog:  # These have no sequence number yet.
+        matches.append(
+            ListedMessage(None, message.kind, RECEIVED, message.sender, message.message_id, message.received_at)
+        )
     return await visit.page(
         "messages",
-        f"{safe_text.counted(len(listed), 'message')} found",
-        rows=[search.shown_row(visit, one) for one in listed],
-        is_full=len(found) == _FOUND_MAX,
-        waiting=waiting,
+        f"{safe_text.counted(len(matches), 'message')} found",
+        rows=[search.shown_row(visit, match) for match in matches],
+        is_full=len(processed) == _FOUND_MAX,
+        waiting=in_backlog,
     )
 
 
-async def _with_reference(tx: Transaction, reference: str) -> tuple[Sequence[MessageHistory], Sequence[Received]]:
-    """Read the inbox and the backlog at one moment, so that a message on its way between them is not missed."""
+async def _find_by_reference(tx: Transaction, reference: str) -> tuple[Sequence[MessageHistory], Sequence[Received]]:
+    """Read the inbox and the backlog in one transaction, so that a message that moves between them is not missed."""
     return await message_history.trace(tx, reference, most=_FOUND_MAX), await unprocessed.with_id(tx, reference)
 
 
 async def message_page(visit: Visit, body: Shown | None = None) -> Response:
-    """Show what happened to one message, without the values in it."""
+    """Show what happened to one message. Its content is shown only if the caller passes the revealed ``body``."""
     seq: int = visit.request.path_params["seq"]
     store = visit.site.store
     row = await store.read(lambda tx: message_history.get(tx, seq))
     if row is None:
         return await visit.page("missing", f"There is no message {seq}", status=404)
-    story = await store.read(lambda tx: message_history.story(tx, row))
+    history = await store.read(lambda tx: message_history.story(tx, row))
     letter = await store.read(lambda tx: dead_letters.newest_of_message(tx, seq))
-    fields = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=False)[1] if letter else {}
+    field_shapes: dict[str, str] = {}  # The name and type of each field, without its value.
+    if letter:
+        _, field_shapes = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=False)
     return await visit.page(
-        "message", f"Message {seq}", seq=seq, message=row, state=safe_text.state(row["state"]), story=story, letter=letter,
-        fields=fields, body=body, outcomes=WORDS,
-    )  # fmt: skip
+        "message",
+        f"Message {seq}",
+        seq=seq,
+        message=row,
+        state=safe_text.state(row["state"]),
+        story=history,
+        letter=letter,
+        fields=field_shapes,
+        body=body,
+        outcomes=WORDS,
+    )
 
 
 async def decide(visit: Visit) -> Response:
-    """Try a failed message again, or discard it."""
-    path, no, decision = visit.request.url.path, max(visit.numbers("no"), default=0), visit.decision()
-    if visit.field("do") == "rehearse":
-        return visit.go(path, await _rehearse(visit, no))
-    chosen = {"replay": REPLAY, "discard": DISCARD}.get(visit.field("do"))
-    if decision is None or chosen is None:
+    """Rehearse, replay or discard a failed message, depending on the button that was pressed."""
+    path = visit.request.url.path
+    letter_number = max(visit.numbers("no"), default=0)
+    decision = visit.decision()  # None if the operator gave no reason for the audit trail.
+    button = visit.field("do")
+    if button == "rehearse":
+        return visit.go(path, await _rehearse(visit, letter_number))
+    if decision is None or button not in ("replay", "discard"):
         return visit.refuse(path)
-    pace = spaced(visit.now, per_second=1, defer_days=visit.site.programme.policy.defer_days)
-    extra = pace if chosen is REPLAY else lambda _: {}
-    done = [was_possible async for _, was_possible in chosen.perform(visit.site.store, [no], decision, extra)]
-    if done != [True]:
+    if button == "replay":
+        due_times = spaced(visit.now, per_second=1, defer_days=visit.site.programme.policy.defer_days)
+        results = REPLAY.perform(visit.site.store, [letter_number], decision, due_times)
+        confirmation = "A relay handles it within seconds."
+    else:
+        results = DISCARD.perform(visit.site.store, [letter_number], decision)
+        confirmation = "Discarded."
+    were_applied = [was_applied async for _, was_applied in results]
+    if were_applied != [True]:
         return visit.refuse(path, "Nothing was done. This message is not open any more.")
-    return visit.go(path, "A relay handles it within seconds." if chosen is REPLAY else "Discarded.")
+    return visit.go(path, confirmation)
 
 
-async def _rehearse(visit: Visit, no: int) -> str:
-    """Say what would become of one message. Its transaction is rolled back."""
-    found = await visit.site.rehearse([no])
-    if found.done:
-        mails = f", and {safe_text.counted(found.mails, 'e-mail')} would be sent" if found.mails else ""
+async def _rehearse(context: Visit, letter_number: int) -> str:
+    """Describe the outcome of a dry run of one dead letter. Its transaction is rolled back."""
+    rehearsal = await context.site.rehearse([letter_number])
+    if rehearsal.done:
+        mails = f", and {safe_text.counted(rehearsal.mails, 'e-mail')} would be sent" if rehearsal.mails else ""
         return f"Rehearsed: it would succeed{mails}. Nothing was changed."
-    for word, codes in (("be refused", found.refused), ("wait", found.waiting), ("fail again", found.failed)):
+    for outcome, codes in (
+        ("be refused", rehearsal.refused),
+        ("wait", rehearsal.waiting),
+        ("fail again", rehearsal.failed),
+    ):
         if codes:
-            return f"Rehearsed: it would {word} ({next(iter(codes))}). Nothing was changed."
+            return f"Rehearsed: it would {outcome} ({next(iter(codes))}). Nothing was changed."
     return "This message is not open any more."
 
 
 async def reveal(visit: Visit) -> Response:
     """Record who sees the content of a failed message and why. Then show it for two minutes."""
     path = f"/messages/{visit.request.path_params['seq']}"
-    no, decision = max(visit.numbers("no"), default=0), visit.decision()
+    letter_number = max(visit.numbers("no"), default=0)
+    decision = visit.decision()
     if decision is None:
         return visit.refuse(path)
-    letter = await read_dead_letter(visit.site.store, no, decision)
+    letter = await read_dead_letter(visit.site.store, letter_number, decision)
     if letter is None or letter["seq"] != visit.request.path_params["seq"]:
         return visit.refuse(path, "There is no such content.")
     body, _ = open_dead_letter(letter, visit.site.settings.private_keys(), is_needed=True)

@@ -1,4 +1,8 @@
-"""The page Now: what needs a person, the last 24 hours, and the processes. Also the help page of each need."""
+"""The console's home page, Now: operator alerts, the traffic of the last 24 hours, and the processes. Also each alert's help.
+
+An operator alert (``Need``) is a condition that requires action by a person. ``Shown`` marks text as free of patient data, which
+templates require.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +21,13 @@ from workers.web.console.request_context import Visit
 from workers.web.console.safe_text import Shown
 from workers.web.console.search import backlog_address
 
-_BAR: Final = timedelta(minutes=15)
-_BARS: Final = 96
-_HEIGHT, _FAILED_HEIGHT = 80, 24
-_GOES_TO: Mapping[str, tuple[str, str]] = {
+_BAR_DURATION: Final = timedelta(minutes=15)
+_BAR_COUNT: Final = 96
+_BAR_SPACING: Final = 10
+_HEIGHT = 80
+_FAILED_HEIGHT = 24
+"""This and the two values above are in the units of the chart's SVG."""
+_ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
     "nobody_consumes": ("See the queues", "/broker"),
     "many_failures": ("See the cause", "/failures"),
     "failures": ("Decide", "/failures"),
@@ -31,71 +38,99 @@ _GOES_TO: Mapping[str, tuple[str, str]] = {
     "sweep_missed": ("See the schedule", "/schedule"),
     "paused": ("See what is paused", "/schedule"),
 }
-"""For each need the button and its page. The others lead to their help."""
+"""The label and path of each alert's button. Other alerts link to their help page."""
 
 
 async def now_page(visit: Visit) -> Response:
-    """Show what needs a person first."""
-    seen = await visit.site.snapshots.latest()
-    number = len(seen.needs)
-    title = f"{number} thing{'s need' if number > 1 else ' needs'} a person" if number else "Nothing needs you"
-    status = seen.status
+    """Show the operator alerts first, and then the traffic and the processes."""
+    snapshot = await visit.site.snapshots.latest()
+    alerts = snapshot.needs
+    status = snapshot.status
+    traffic = status.passed
+    recent_processes = [
+        process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
+    ]
     return await visit.page(
-        "now", title, needs=seen.needs, goes_to=_goes_to, checks=len(HELP), overview=status, passed=totals(status.passed),
-        backlog_address=backlog_address, chart=chart(status.passed, visit), running=running(status),
-        processes=[process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)],
-    )  # fmt: skip
+        "now",
+        _format_title(len(alerts)),
+        needs=alerts,
+        goes_to=_alert_button,
+        checks=len(HELP),
+        overview=status,
+        passed=totals(traffic),
+        backlog_address=backlog_address,
+        chart=chart(traffic, visit),
+        running=running(status),
+        processes=recent_processes,
+    )
 
 
-def _goes_to(need: Need) -> tuple[Shown, Shown]:
-    """Return the label and the address of a need's button."""
-    label, path = _GOES_TO.get(need.name, ("What to do", f"/help/{need.name}"))
-    if need.about and path == "/failures":
-        path = f"{path}/{need.about}"
+def _format_title(alert_count: int) -> str:
+    if not alert_count:
+        return "Nothing needs you"
+    return f"{alert_count} thing{'s need' if alert_count > 1 else ' needs'} a person"
+
+
+def _alert_button(alert: Need) -> tuple[Shown, Shown]:
+    """Return the label and the path of an alert's button."""
+    label, path = _ALERT_BUTTONS.get(alert.name, ("What to do", f"/help/{alert.name}"))
+    if alert.about and path == "/failures":
+        path = f"{path}/{alert.about}"  # For these alerts, ``about`` is the ID of the failures' cause.
     return Shown(label), Shown(path)
 
 
 def chart(passed: Iterable[Passed], visit: Visit) -> Mapping[str, object]:
-    """Return the bars of the last 24 hours. Failures have their own scale below, or nobody would see them."""
+    """Return the bar chart of the last 24 hours. Failures have their own scale, because they would otherwise be invisible.
+
+    Each input row has the ``number`` of messages of one kind with one outcome, in the five minutes that begin at ``slot``.
+    """
     now = visit.now
-    handled, failed = Counter[int](), Counter[int]()
+    handled = Counter[int]()
+    failed = Counter[int]()
     for row in passed:
-        if "." not in row.kind and row.kind != "unknown":
-            continue  # what left
+        is_incoming = "." in row.kind or row.kind == "unknown"  # Outgoing kinds, such as "mail", have no dot.
+        if not is_incoming:
+            continue
         if row.outcome in ("waiting", "duplicate"):
-            continue  # a message counts once, when it has its outcome
-        place = _BARS - 1 - int((now - row.slot) / _BAR)
-        (failed if row.outcome == "dead" else handled)[place] += row.number
-    labels = [_hour(now - DAY, visit), _hour(now - DAY / 2, visit), Shown("now")]
-    most = max(handled.values(), default=0)
+            continue  # A message counts only once, when it has its final outcome.
+        index = _BAR_COUNT - 1 - int((now - row.slot) / _BAR_DURATION)
+        if row.outcome == "dead":  # It became a dead letter.
+            failed[index] += row.number
+        else:
+            handled[index] += row.number
+    labels = [_format_time(now - DAY, visit), _format_time(now - DAY / 2, visit), Shown("now")]
+    largest = max(handled.values(), default=0)
     summary = (
-        f"Handled: {sum(handled.values()):,}, at most {most:,} in 15 minutes. Failed: {sum(failed.values()):,}."
+        f"Handled: {sum(handled.values()):,}, at most {largest:,} in 15 minutes. Failed: {sum(failed.values()):,}."
         if handled or failed
         else "Nothing was handled in the last 24 hours."
     )
     return {
-        "handled": _bars(handled, _HEIGHT), "failed": _bars(failed, _FAILED_HEIGHT), "labels": labels,
+        "handled": _lay_out_bars(handled, _HEIGHT),
+        "failed": _lay_out_bars(failed, _FAILED_HEIGHT),
+        "labels": labels,
         "summary": Shown(summary),
-    }  # fmt: skip
+    }
 
 
-def _bars(numbers: Mapping[int, int], height: int) -> Sequence[Mapping[str, int]]:
-    most = max(numbers.values(), default=1)
+def _lay_out_bars(counts: Mapping[int, int], height: int) -> Sequence[Mapping[str, int]]:
+    largest = max(counts.values(), default=1)
     bars = []
-    for place, number in sorted(numbers.items()):
-        tall = max(1, round(number / most * height))
-        bars.append({"x": place * 10, "y": height - tall, "height": tall})
+    for index, count in sorted(counts.items()):
+        bar_height = max(1, round(count / largest * height))
+        bars.append({"x": index * _BAR_SPACING, "y": height - bar_height, "height": bar_height})
     return bars
 
 
-def _hour(moment: datetime, visit: Visit) -> Shown:
-    return Shown(f"{moment.astimezone(visit.site.programme.policy.zone):%H:%M %Z}")
+def _format_time(timestamp: datetime, context: Visit) -> Shown:
+    return Shown(f"{timestamp.astimezone(context.site.programme.policy.zone):%H:%M %Z}")
 
 
 async def help_page(visit: Visit) -> Response:
-    """Show when a need is true, and the first steps."""
+    """Show when an alert fires, and the first steps to take."""
     name = visit.request.path_params["name"]
     if name not in HELP:
         return await visit.page("missing", "There is no such page", status=404)
-    present = [need for need in (await visit.site.snapshots.latest()).needs if need.name == name]
-    return await visit.page("help", HELP[name].title, help=HELP[name], present=present)
+    snapshot = await visit.site.snapshots.latest()
+    firing = [alert for alert in snapshot.needs if alert.name == name]
+    return await visit.page("help", HELP[name].title, help=HELP[name], present=firing)

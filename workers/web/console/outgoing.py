@@ -1,4 +1,8 @@
-"""The page about e-mails, events and answers that were not sent."""
+"""The console page about the outbox: emails, events and replies that have not been sent.
+
+Each of these three is a channel. A message is due if it is waiting to be sent. It is undecided if sending was given up or had an
+unknown result, so that an operator must choose between sending it again and never sending it.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from store.contract import Row, Transaction
 from store.messaging import bounces, outbox
 from store.messaging.outbox import Channel
 from store.operations.message_history import addressee
-from store.operations.overview import OutboxCount
+from store.operations.overview import OutboxCount, Status
 from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, hurry_mails
 from workers.web.console import safe_text
 from workers.web.console.request_context import Visit
@@ -22,65 +26,89 @@ from workers.web.console.safe_text import Shown
 _LISTED_MAX: Final = 100
 _DUE_MAX: Final = 10
 CHANNELS: Final[tuple[Channel, ...]] = ("mail", "event", "answer")
-_THINGS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_NOUNS = {"mail": "e-mail", "event": "event", "answer": "answer"}
+_STALLED_ALERTS: Final = ("mail_stands_still", "events_stand_still")
 
 
 async def outgoing_page(visit: Visit) -> Response:
-    """Show whether something is not sent, what an operator must decide about, and what leaves next."""
-    seen = await visit.site.snapshots.latest()
-    status = seen.status
+    """Show whether sending has stalled, the undecided messages, and the messages that will be sent next."""
+    snapshot = await visit.site.snapshots.latest()
+    status = snapshot.status
+    # The operator can filter the undecided messages by the name of their template or event, and by their state.
+    name = visit.request.query_params.get("name", "")
+    state = visit.request.query_params.get("state", "")
 
-    name, state = (visit.request.query_params.get(part, "") for part in ("name", "state"))
-
-    async def unit(tx: Transaction) -> tuple[Sequence[Row], Sequence[Row], list[Row]]:
+    async def read_outbox(tx: Transaction) -> tuple[Sequence[Row], Sequence[Row], list[Row]]:
         due = [row for channel in CHANNELS for row in await outbox.next_due(tx, channel, most=_DUE_MAX)]
-        held = await outbox.undecided(tx, name=name, state=state, most=_LISTED_MAX)
-        return await outbox.count_undecided(tx), held, due
+        undecided = await outbox.undecided(tx, name=name, state=state, most=_LISTED_MAX)
+        return await outbox.count_undecided(tx), undecided, due
 
-    counts, held, due = await visit.site.store.read(unit)
-    stopped = await visit.site.store.read(bounces.count_marked)
-    number = sum(row["number"] for row in counts)
-    still = [need for need in seen.needs if need.name in ("mail_stands_still", "events_stand_still")]
-    sent = sum(row.number for row in status.passed if row.kind == "mail" and row.outcome == "sent")
-    decisions = f"{safe_text.counted(number, 'decision')} to make" if number else "Nothing to decide"
+    undecided_groups, undecided, due = await visit.site.store.read(read_outbox)
+    suppressed_address_count = await visit.site.store.read(bounces.count_marked)
+    stalled_alerts = [alert for alert in snapshot.needs if alert.name in _STALLED_ALERTS]
+    title = stalled_alerts[0].text if stalled_alerts else _describe_undecided(undecided_groups)
+    mail_server_reply = status.last_reply  # Its reply to an email that it has not accepted yet.
+    has_due_email = any(row["channel"] == "mail" for row in due)
     return await visit.page(
-        "outgoing", still[0].text if still else decisions,
-        still=still, sent=sent, due=[_due(count, status.seen_at) for count in status.outbox if count.state == "due"],
-        reply=status.last_reply if due else "", groups=counts, chosen=(name, state), held=held, others=due,
-        can_hurry=any(row["channel"] == "mail" for row in due) and bool(status.last_reply), addressee=addressee,
-        stopped=stopped,
-    )  # fmt: skip
+        "outgoing",
+        title,
+        still=stalled_alerts,
+        sent=_count_sent_emails(status),
+        due=[_describe_due(group, status.seen_at) for group in status.outbox if group.state == "due"],
+        reply=mail_server_reply if due else "",
+        groups=undecided_groups,
+        chosen=(name, state),
+        held=undecided,
+        others=due,
+        can_hurry=has_due_email and bool(mail_server_reply),  # Whether to offer an immediate retry.
+        addressee=addressee,
+        stopped=suppressed_address_count,
+    )
 
 
-def _due(one: OutboxCount, now: datetime) -> Shown:
-    thing = f"{safe_text.at_most(one.count)} {_THINGS[one.channel]}{'s' if one.count > 1 else ''} due"
-    is_late = one.oldest_at is not None and one.oldest_at < now
-    return safe_text.words(f"{thing}, the oldest for {age(one.oldest_at, now)}" if is_late else thing)
+def _describe_undecided(groups: Sequence[Row]) -> str:
+    count = sum(group["number"] for group in groups)
+    return f"{safe_text.counted(count, 'decision')} to make" if count else "Nothing to decide"
+
+
+def _count_sent_emails(status: Status) -> int:
+    """Return the number of emails that were sent in the last 24 hours."""
+    return sum(traffic.number for traffic in status.passed if traffic.kind == "mail" and traffic.outcome == "sent")
+
+
+def _describe_due(group: OutboxCount, now: datetime) -> Shown:
+    """Return a phrase such as "3 events due, the oldest for 4 min"."""
+    plural = "s" if group.count > 1 else ""
+    text = f"{safe_text.at_most(group.count)} {_NOUNS[group.channel]}{plural} due"
+    if group.oldest_at is not None and group.oldest_at < now:
+        text += f", the oldest for {age(group.oldest_at, now)}"
+    return safe_text.words(text)
 
 
 async def decide(visit: Visit) -> Response:
-    """Send the chosen messages again, or never. Or try the waiting e-mails now."""
-    if visit.field("do") == "now":
-        return await _try_now(visit)
-    numbers, decision = visit.numbers("listed" if visit.field("all") else "no"), visit.decision()
-    action = {"again": SEND_AGAIN, "never": NEVER_SEND}.get(visit.field("do"))
+    """Handle the page's buttons: send the selected messages again, never send them, or retry the waiting emails now."""
+    button = visit.field("do")
+    if button == "now":
+        return await _retry_emails_now(visit)
+    # The form has the numbers of all listed messages in "listed", and those of the checked ones in "no".
+    numbers = visit.numbers("listed" if visit.field("all") else "no")
+    decision = visit.decision()
+    action = {"again": SEND_AGAIN, "never": NEVER_SEND}.get(button)
     if not numbers or action is None:
         return visit.refuse("/outgoing", "Nothing was done. Choose one or more lines first.")
-    if decision is None:
+    if decision is None:  # The operator gave no reason for the audit trail.
         return visit.refuse("/outgoing")
-    done = [no async for no, was_possible in action.perform(visit.site.store, numbers, decision) if was_possible]
-    messages = safe_text.counted(len(done), "message")
+    results = action.perform(visit.site.store, numbers, decision)
+    changed = [number async for number, was_applied in results if was_applied]
+    messages = safe_text.counted(len(changed), "message")
     return visit.go("/outgoing", f"{messages} will {'be sent again' if action is SEND_AGAIN else 'never be sent'}.")
 
 
-async def _try_now(visit: Visit) -> Response:
-    decision = visit.decision()
+async def _retry_emails_now(context: Visit) -> Response:
+    decision = context.decision()
     if decision is None:
-        return visit.refuse("/outgoing")
-    number = await hurry_mails(visit.site.store, decision)
-    said = (
-        f"{safe_text.counted(number, 'e-mail')} will be tried now."
-        if number
-        else "No e-mail waits for a later attempt."
-    )
-    return visit.go("/outgoing", said)
+        return context.refuse("/outgoing")
+    count = await hurry_mails(context.site.store, decision)
+    if not count:
+        return context.go("/outgoing", "No e-mail waits for a later attempt.")
+    return context.go("/outgoing", f"{safe_text.counted(count, 'e-mail')} will be tried now.")

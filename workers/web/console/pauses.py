@@ -1,4 +1,4 @@
-"""The form that pauses and resumes, on the pages Broker and Schedule."""
+"""The form that pauses and resumes a component, on the console pages Broker and Schedule."""
 
 from __future__ import annotations
 
@@ -10,15 +10,19 @@ from workers.web.console.request_context import Visit
 
 
 async def pause(visit: Visit) -> Response:
-    """Pause or resume a queue, a relay or a sweep on all machines."""
-    part, decision = visit.field("part"), visit.decision()
-    path = "/schedule" if part in sweeps() else "/broker"
-    if decision is None:
+    """Pause or resume a queue, a relay or a scheduled job (sweep) on all machines."""
+    component = visit.field("part")
+    decision = visit.decision()
+    path = "/schedule" if component in sweeps() else "/broker"
+    if decision is None:  # The operator gave no reason for the audit trail.
         return visit.refuse(path)
-    change = paused.resume if visit.field("do") == "resume" else paused.pause
+    is_resuming = visit.field("do") == "resume"
+    change = paused.resume if is_resuming else paused.pause
     now = visit.now
-    done = await visit.site.store.write(
-        lambda tx: change(tx, part, operator=decision.operator, why=decision.why, now=now)
+    was_changed = await visit.site.store.write(
+        lambda tx: change(tx, component, operator=decision.operator, why=decision.why, now=now)
     )
-    word = "works again" if visit.field("do") == "resume" else "is paused on all machines within 10 seconds"
-    return visit.go(path, f"{part} {word}.") if done else visit.refuse(path, "Nothing was done. It was so already.")
+    if not was_changed:
+        return visit.refuse(path, "Nothing was done. It was so already.")
+    effect = "works again" if is_resuming else "is paused on all machines within 10 seconds"
+    return visit.go(path, f"{component} {effect}.")

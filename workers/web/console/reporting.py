@@ -1,4 +1,4 @@
-"""The page Reporting."""
+"""The console page Reporting: pharmacies whose submissions are overdue."""
 
 from __future__ import annotations
 
@@ -17,16 +17,21 @@ async def reporting_page(visit: Visit) -> Response:
     policy = visit.site.programme.policy
     today = policy.local_date(visit.now)
 
-    async def unit(tx: Transaction) -> tuple[int, int, list[Overdue]]:
-        late = [one async for page in overdue(tx, today, policy) for one in page]
+    async def read_reporting(tx: Transaction) -> tuple[int, int, list[Overdue]]:
+        late = [pharmacy async for batch in overdue(tx, today, policy) for pharmacy in batch]
         return await dispensers.count_reporting(tx), await submissions.count_open_errors(tx), late
 
-    number, errors, late = await visit.site.store.read(unit)
-    title = (
-        f"{safe_text.counted(len(late), 'pharmacy', 'pharmacies')} overdue" if late else "All pharmacies have reported"
-    )
+    pharmacy_count, open_error_count, late = await visit.site.store.read(read_reporting)
+    if not pharmacy_count:
+        title = "No pharmacy is registered"
+    elif late:
+        title = f"{safe_text.counted(len(late), 'pharmacy', 'pharmacies')} overdue"
+    else:
+        title = "All pharmacies have reported"
     return await visit.page(
-        "reporting", title if number else "No pharmacy is registered",
-        note=Shown(f"{today:%A, %-d %B}: {number - len(late):,} of {number:,} have reported."),
-        errors=errors, late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
-    )  # fmt: skip
+        "reporting",
+        title,
+        note=Shown(f"{today:%A, %-d %B}: {pharmacy_count - len(late):,} of {pharmacy_count:,} have reported."),
+        errors=open_error_count,
+        late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
+    )

@@ -1,4 +1,8 @@
-"""One request of a signed-in operator: read its form, show a page, or go on to the next one."""
+"""The request context of the console: read a signed-in operator's form, render a page, or redirect to one.
+
+Templates may print only ``Shown`` strings, which are marked as free of patient data. A dead letter is a message that has failed
+for good, and a cause groups the dead letters that failed for the same reason.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,10 @@ from workers.web.console.sessions import Session, Sessions
 from workers.web.snapshot import Snapshots
 
 _FORM_BYTES_MAX = 64 * 1024
+_NUMBER_DIGITS_MAX = 18
+"""A longer number might not fit the database's 64-bit integers."""
 WHY_BYTES_MAX: Final = 500
+"""An operator's reason for an action is cut to this length."""
 PAGES: Final = {
     "/": "Now",
     "/failures": "Failures",
@@ -41,7 +48,7 @@ PAGES: Final = {
     "/actions": "Actions",
 }
 _FILTERS: Final[Mapping[str, Callable[..., object]]] = {
-    "name": Shown,  # of one of our parts, or of a sender; never a value of a message
+    "name": Shown,  # The name of a component or a sender, and never a value from a message.
     "words": safe_text.words,
     "address": safe_text.address,
     "kind": safe_text.kind,
@@ -52,21 +59,23 @@ _FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     "exactly": safe_text.exactly,
     "moment": as_moment,
 }
-"""A template gets rows as they are, and names with a filter what each text is. Without one, the text is refused."""
+"""Templates get raw rows, and declare with a filter what each string is. A string without a filter raises an error."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """The result of trying one message for real."""
+    """The result of replaying one dead letter as a trial."""
 
     text: Shown
     is_good: bool
+    """Whether the message succeeded."""
     why: str = ""
+    """The operator's reason, which the form offers again for the full replay."""
 
 
 @dataclass(frozen=True, slots=True)
 class Examined:
-    """What the doctor found about RabbitMQ, the worst first."""
+    """The findings of `pmp doctor` about RabbitMQ, the worst first."""
 
     at: datetime
     findings: Sequence[Finding]
@@ -74,19 +83,23 @@ class Examined:
 
 @dataclass(slots=True)
 class Site:
-    """What all pages need."""
+    """The state that all pages of the console share."""
 
     store: Store
     settings: Settings
     programme: Programme
     clock: Callable[[], datetime]
     snapshots: Snapshots
+    """The cached state of the database and the operator alerts."""
     sessions: Sessions
     rehearse: Callable[[Sequence[int]], Awaitable[Rehearsal]]
+    """Replays the dead letters with these numbers as a dry run."""
     rehearsals: dict[str, Rehearsal] = field(default_factory=dict)
-    """The last rehearsal of each cause."""
+    """The last dry run of each cause."""
     tries: dict[str, Tried] = field(default_factory=dict)
+    """The last trial replay of each cause."""
     examined: Examined | None = None
+    """The last check of RabbitMQ."""
     templates: Environment = field(init=False)
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
@@ -126,62 +139,78 @@ class Visit:
 
     @property
     def now(self) -> datetime:
-        """Return the present time."""
+        """Return the current time."""
         return self.site.clock()
 
     def may(self, right: Right) -> bool:
-        """Return whether the operator has a right."""
+        """Return whether the operator has a permission."""
         return right in self.session.rights
 
     def field(self, name: str) -> str:
-        """Return the first value of a field, or an empty text."""
+        """Return the first value of a form field, or an empty string."""
         return next(iter(self.form.get(name, ())), "").strip()
 
     def numbers(self, name: str) -> list[int]:
-        """Return all values of a field that are numbers."""
-        return [int(one) for one in self.form.get(name, ()) if one.isascii() and one.isdigit() and len(one) < 19]
+        """Return all values of a form field that are numbers."""
+        values = self.form.get(name, ())
+        return [
+            int(value) for value in values if value.isascii() and value.isdigit() and len(value) <= _NUMBER_DIGITS_MAX
+        ]
 
     def decision(self) -> Decision | None:
-        """Return the operator's decision, or None if the form has no reason."""
-        why = self.field("why")[:WHY_BYTES_MAX]
+        """Return the operator and their reason for the audit trail, or None if the form has no reason."""
+        reason = self.field("why")[:WHY_BYTES_MAX]
         operator = Operator(self.session.operator, self.site.settings.keys_of_audit(), "console")
-        return Decision(operator, why, self.site.clock) if why else None
+        return Decision(operator, reason, self.site.clock) if reason else None
 
     def at(self, moment: datetime) -> Shown:
-        """Return a moment in the programme's time zone."""
+        """Format a timestamp in the program's time zone."""
         return safe_text.clock(moment, self.now, self.site.programme.policy.zone)
 
     def ago(self, moment: datetime | None) -> Shown:
-        """Return how long ago a moment was."""
+        """Format the time that has passed since a timestamp."""
         return safe_text.ago(moment, self.now)
 
     async def page(self, template: str, title: str, *, status: int = 200, **facts: object) -> Response:
-        """Return a page with the navigation around it."""
-        seen = await self.site.snapshots.latest()
-        counts = {
-            "/failures": len(seen.status.causes),
-            "/outgoing": sum(need.name in ("mail_held", "mail_stands_still") for need in seen.needs),
+        """Render a template inside the console's layout. Additional keywords become template variables."""
+        snapshot = await self.site.snapshots.latest()
+        firing_alerts = snapshot.needs
+        navigation_badges = {
+            "/failures": len(snapshot.status.causes),
+            "/outgoing": sum(alert.name in ("mail_held", "mail_stands_still") for alert in firing_alerts),
         }
         zone = self.site.programme.policy.zone
-        said = self.session.said
+        flash_message = self.session.said
+        # A page's automatic refresh sends X-Refresh. It must not use up a message that is meant for the next page.
         if "x-refresh" not in self.request.headers:
             self.session.said = None
         text = self.site.templates.get_template(f"{template}.html").render(
-            title=safe_text.words(title), pages=PAGES, counts=counts, here=self.request.url.path, said=said,
-            is_refusal=self.session.is_refusal, operator=safe_text.words(self.session.operator),
-            checked_at=Shown(f"{self.now.astimezone(zone):%H:%M:%S %Z}"), at=self.at, ago=self.ago, zone=zone,
-            may_act=self.may("act"), may_reveal=self.may("reveal"), **facts,
-        )  # fmt: skip
+            title=safe_text.words(title),
+            pages=PAGES,
+            counts=navigation_badges,
+            here=self.request.url.path,
+            said=flash_message,
+            is_refusal=self.session.is_refusal,
+            operator=safe_text.words(self.session.operator),
+            checked_at=Shown(f"{self.now.astimezone(zone):%H:%M:%S %Z}"),
+            at=self.at,
+            ago=self.ago,
+            zone=zone,
+            may_act=self.may("act"),
+            may_reveal=self.may("reveal"),
+            **facts,
+        )
         return HTMLResponse(text, status)
 
     def go(self, path: str, said: str, *, is_refusal: bool = False) -> Response:
-        """Go to a page that tells what was done. Reloading that page does not repeat the action."""
-        self.session.said, self.session.is_refusal = safe_text.words(said), is_refusal
-        self.site.snapshots.forget()
+        """Redirect to a page that shows a flash message. Reloading that page does not repeat the action."""
+        self.session.said = safe_text.words(said)
+        self.session.is_refusal = is_refusal
+        self.site.snapshots.forget()  # The action may have changed the database.
         return RedirectResponse(path, 303)
 
     def refuse(self, path: str, why: str = "Nothing was done. Give a reason first.") -> Response:
-        """Go back to a page that says why nothing was done."""
+        """Redirect to a page with an error message that explains why nothing was done."""
         return self.go(path, why, is_refusal=True)
 
 
@@ -189,11 +218,11 @@ Handler = Callable[[Visit], Awaitable[Response]]
 
 
 def guarded(site: Site, right: Right, handler: Handler) -> Callable[[Request], Awaitable[Response]]:
-    """Return an endpoint that checks the session and the right on every request."""
-    return partial(_answer, site, right, handler)
+    """Return an endpoint that checks the session and the permission on every request."""
+    return partial(_handle_request, site, right, handler)
 
 
-async def _answer(site: Site, right: Right, handler: Handler, request: Request) -> Response:
+async def _handle_request(site: Site, right: Right, handler: Handler, request: Request) -> Response:
     session = site.sessions.find(request.cookies.get(site.cookie, ""), is_refresh="x-refresh" in request.headers)
     if session is None:
         return signed_out(site, 401)
@@ -201,6 +230,7 @@ async def _answer(site: Site, right: Right, handler: Handler, request: Request) 
         return HTMLResponse(site.templates.get_template("forbidden.html").render(right=Shown(right)), 403)
     form: Mapping[str, list[str]] = {}
     if request.method == "POST":
+        # A form without a Content-Length counts as too large.
         if int(request.headers.get("content-length", _FORM_BYTES_MAX + 1)) > _FORM_BYTES_MAX:
             return HTMLResponse("This form is too large.", 413)
         form = parse_qs((await request.body()).decode("utf-8", "replace"))
@@ -216,7 +246,7 @@ def signed_out(site: Site, status: int, why: str = "") -> Response:
 
 
 def signed_in(site: Site, cookie: str) -> Response:
-    """Go to the first page with the cookie of a new session."""
-    answer = RedirectResponse("/", 303)
-    answer.set_cookie(site.cookie, cookie, httponly=True, samesite="lax", secure=site.is_encrypted)
-    return answer
+    """Redirect to the home page, and set the cookie of a new session."""
+    response = RedirectResponse("/", 303)
+    response.set_cookie(site.cookie, cookie, httponly=True, samesite="lax", secure=site.is_encrypted)
+    return response

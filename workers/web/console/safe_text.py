@@ -1,4 +1,8 @@
-"""Make the text that pages may show. Jinja refuses every other string, so no value of a message can reach a page by mistake."""
+"""Format the text that console pages may show.
+
+Each function returns ``Shown``, a string that is marked as free of patient data. Jinja rejects every other string, so no value
+from a message can reach a page by mistake.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +26,20 @@ _STATES: Mapping[str, tuple[str, str]] = {
     "dead": ("act", "■ Failed"),
     "discarded": ("look", "▲ Discarded"),
 }
+"""The CSS class and the label of each message state."""
 
 
 class Shown(str):
-    """Text without personal data. Only this module makes it."""
+    """Text that a page may show, because it has no personal data."""
 
     __slots__ = ()
 
 
 def finalize(value: object) -> object:
-    """Return a value that a page may show.
+    """Check a value before Jinja prints it.
 
     Raises:
-        TypeError: it is a plain string, which may have personal data. The text names only the type.
+        TypeError: it is a plain string, which may have personal data. The error names only the type.
     """
     if isinstance(value, Shown | Markup | int):
         return value
@@ -42,7 +47,7 @@ def finalize(value: object) -> object:
 
 
 def words(text: str) -> Shown:
-    """Return one of our own sentences. It may have kinds, codes, names of our parts and what an operator wrote."""
+    """Mark one of our own sentences as safe. It may contain message types, codes, component names and operators' comments."""
     return Shown(masked(text))
 
 
@@ -52,24 +57,29 @@ def revealed(text: str) -> Shown:
 
 
 def masked(text: str) -> str:
-    """Return the text with ``b***@example.org`` for each e-mail address, also in the reply of a mail server."""
-    return _ADDRESS.sub(lambda found: f"{found[1][0]}***@{found[2]}", text)
+    """Replace each email address in a text, such as a mail server's reply, with the form ``b***@example.org``."""
+
+    def mask(match: re.Match[str]) -> str:
+        local_part, domain = match.groups()
+        return f"{local_part[0]}***@{domain}"
+
+    return _ADDRESS.sub(mask, text)
 
 
 def address(text: str) -> Shown:
-    """Return ``b***@example.org`` for an e-mail address, whichever characters it has."""
+    """Return ``b***@example.org`` for an email address, whichever characters it has."""
     return Shown(f"{text[0]}***@{text.rpartition('@')[2]}")
 
 
 def kind(name: str) -> Shown:
-    """Return the kind of a message, or ``unknown``, because senders choose these names."""
+    """Return a message type if it is one of ours, or else ``unknown``, because a sender can put any text there."""
     return Shown(shown_kind(name))
 
 
 def state(name: str) -> Mapping[str, Shown]:
-    """Return the state of a message as a color with a shape and a word."""
-    look, word = _STATES[name]
-    return {"look": Shown(look), "word": Shown(word)}
+    """Return the CSS class and the label of a message's state."""
+    css_class, label = _STATES[name]
+    return {"look": Shown(css_class), "word": Shown(label)}
 
 
 def identifier(text: str) -> Shown:
@@ -88,7 +98,7 @@ def at_most(count: int) -> Shown:
 
 
 def counted(count: int, thing: str, things: str = "") -> Shown:
-    """Return a number with its noun."""
+    """Return a count with its noun. The optional third argument is an irregular plural."""
     return Shown(dates.counted(count, thing, things))
 
 
@@ -104,11 +114,12 @@ def span(length: timedelta) -> Shown:
 
 def clock(moment: datetime, now: datetime, zone: tzinfo) -> Shown:
     """Return the local time: ``02:41 EST`` today, ``Mon 02:41 EST`` this week, ``14 Dec 02:41 EST`` before."""
-    here, today = moment.astimezone(zone), now.astimezone(zone).date()
-    if here.date() == today:
-        return Shown(f"{here:%H:%M %Z}")
-    is_near = abs((today - here.date()).days) < 6
-    return Shown(f"{here:%a %H:%M %Z}" if is_near else f"{here:%-d %b %H:%M %Z}")
+    local_time = moment.astimezone(zone)
+    today = now.astimezone(zone).date()
+    if local_time.date() == today:
+        return Shown(f"{local_time:%H:%M %Z}")
+    is_near = abs((today - local_time.date()).days) < 6
+    return Shown(f"{local_time:%a %H:%M %Z}" if is_near else f"{local_time:%-d %b %H:%M %Z}")
 
 
 def exactly(moment: datetime, zone: tzinfo) -> Shown:

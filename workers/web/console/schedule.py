@@ -1,4 +1,8 @@
-"""The page about sweeps: when each runs, what one would send on a date, and a run for a missed date."""
+"""The console page Schedule: when each scheduled job runs, a dry run for a date, and a manual run for a missed date.
+
+A sweep is a scheduled job. It runs daily or at an interval, and either sends messages or, as a ``ChoreSweep``, deletes old rows.
+To rehearse a sweep is to run it without storing or sending anything.
+"""
 
 from __future__ import annotations
 
@@ -19,59 +23,75 @@ from workers.web.console.safe_text import Shown
 
 async def schedule_page(visit: Visit) -> Response:
     """Show when each sweep ran and runs next."""
-    seen = await visit.site.snapshots.latest()
+    snapshot = await visit.site.snapshots.latest()
     policy = visit.site.programme.policy
-    missed = next((need for need in seen.needs if need.name == "sweep_missed"), None)
+    missed_alert = next((alert for alert in snapshot.needs if alert.name == "sweep_missed"), None)
+    title = "All sweeps are on time" if missed_alert is None else missed_alert.text
+    timetable = {name: _describe_schedule(sweep, visit.now, policy.zone) for name, sweep in sweeps().items()}
+    last_run_times = {run.sweep: run.ran_at for run in snapshot.status.sweeps}
+    paused_components = {stop.part for stop in snapshot.pauses}
     return await visit.page(
-        "schedule", "All sweeps are on time" if missed is None else missed.text, missed=missed,
-        timetable={name: _times(sweep, visit.now, policy.zone) for name, sweep in sweeps().items()},
-        ran_at={run.sweep: run.ran_at for run in seen.status.sweeps}, late=late_sweeps(seen.status, seen.pauses, policy),
-        paused={stop.part for stop in seen.pauses}, today=Shown(_today(visit).isoformat()),
-    )  # fmt: skip
+        "schedule",
+        title,
+        missed=missed_alert,
+        timetable=timetable,
+        ran_at=last_run_times,
+        late=late_sweeps(snapshot.status, snapshot.pauses, policy),
+        paused=paused_components,
+        today=Shown(_today(visit).isoformat()),
+    )
 
 
-def _times(sweep: AnySweep, now: datetime, zone: tzinfo) -> tuple[str, datetime]:
+def _describe_schedule(sweep: AnySweep, now: datetime, zone: tzinfo) -> tuple[str, datetime]:
     """Return how often a sweep runs, and when it runs next."""
     if isinstance(sweep, IntervalSweep):
-        return f"every {safe_text.span(sweep.every)}", sweep.slot(now) + sweep.every
-    today = datetime.combine(now.astimezone(zone).date(), sweep.at, tzinfo=zone)
-    return f"daily at {sweep.at:%H:%M}", today if today > now else today + timedelta(days=1)
+        interval_start = sweep.slot(now)
+        return f"every {safe_text.span(sweep.every)}", interval_start + sweep.every
+    next_run_at = datetime.combine(now.astimezone(zone).date(), sweep.at, tzinfo=zone)
+    if next_run_at <= now:
+        next_run_at += timedelta(days=1)
+    return f"daily at {sweep.at:%H:%M}", next_run_at
 
 
 async def decide(visit: Visit) -> Response:
     """Show what a sweep would send on a date, run it for that date, or pause it."""
-    chosen, sweep = visit.field("do"), sweeps().get(visit.field("part"))
-    if sweep is None or chosen in ("pause", "resume"):
+    button = visit.field("do")
+    sweep = sweeps().get(visit.field("part"))  # The field "part" has the name of a component.
+    if sweep is None or button in ("pause", "resume"):
         return await pause(visit)
     try:
-        on = date.fromisoformat(visit.field("on"))
+        run_date = date.fromisoformat(visit.field("on"))
     except ValueError:
         return visit.refuse("/schedule", "Nothing was done. Choose a date first.")
     scheduler = Scheduler(visit.site.store, visit.site.programme, visit.site.clock, visit.site.settings.machine)
-    if chosen == "rehearse":
-        return visit.go("/schedule", _would_send(sweep, on, await scheduler.rehearse_sweep(sweep, on)))
-    return await _run(visit, scheduler, sweep, on)
+    if button == "rehearse":
+        notification_counts = await scheduler.rehearse_sweep(sweep, run_date)
+        return visit.go("/schedule", _describe_dry_run(sweep, run_date, notification_counts))
+    return await _run_for_date(visit, scheduler, sweep, run_date)
 
 
-async def _run(visit: Visit, scheduler: Scheduler, sweep: AnySweep, on: date) -> Response:
-    if on > _today(visit):
-        return visit.refuse("/schedule", "Nothing was done. A sweep cannot run for a future date.")
-    if (decision := visit.decision()) is None:
-        return visit.refuse("/schedule")
-    written = await run_sweep(visit.site.store, scheduler, sweep, on, decision)
-    if written is None:
-        return visit.refuse("/schedule", f"Nothing was done. {sweep.name} has already run for {on:%-d %B}.")
-    what = "row" if isinstance(sweep, ChoreSweep) else "message"
-    return visit.go("/schedule", f"{sweep.name} ran for {on:%-d %B}: {safe_text.counted(written, what)}.")
+async def _run_for_date(context: Visit, scheduler: Scheduler, sweep: AnySweep, run_date: date) -> Response:
+    if run_date > _today(context):
+        return context.refuse("/schedule", "Nothing was done. A sweep cannot run for a future date.")
+    decision = context.decision()
+    if decision is None:  # The operator gave no reason for the audit trail.
+        return context.refuse("/schedule")
+    count = await run_sweep(context.site.store, scheduler, sweep, run_date, decision)
+    if count is None:
+        return context.refuse("/schedule", f"Nothing was done. {sweep.name} has already run for {run_date:%-d %B}.")
+    noun = "row" if isinstance(sweep, ChoreSweep) else "message"
+    return context.go("/schedule", f"{sweep.name} ran for {run_date:%-d %B}: {safe_text.counted(count, noun)}.")
 
 
-def _would_send(sweep: AnySweep, on: date, found: Counter[str]) -> str:
+def _describe_dry_run(sweep: AnySweep, run_date: date, notification_counts: Counter[str]) -> str:
     if isinstance(sweep, ChoreSweep):
         return f"{sweep.name} sends nothing. It deletes old rows."
-    notices = ", ".join(f"{number:,} {notice}" for notice, number in sorted(found.items()))
-    what = f"{safe_text.counted(found.total(), 'message')}: {notices}. Nothing was sent now." if found else "nothing."
-    return f"For {on:%-d %B}, {sweep.name} would send {what}"
+    summary = "nothing."
+    if notification_counts:
+        details = ", ".join(f"{count:,} {name}" for name, count in sorted(notification_counts.items()))
+        summary = f"{safe_text.counted(notification_counts.total(), 'message')}: {details}. Nothing was sent now."
+    return f"For {run_date:%-d %B}, {sweep.name} would send {summary}"
 
 
-def _today(visit: Visit) -> date:
-    return visit.site.programme.policy.local_date(visit.now)
+def _today(context: Visit) -> date:
+    return context.site.programme.policy.local_date(context.now)

@@ -1,4 +1,8 @@
-"""The page that lists messages, with its filters."""
+"""The console page that lists messages, with its filters.
+
+The backlog holds messages that were received but not yet processed. ``Shown`` marks text as free of patient data, which templates
+require. The filter ``before`` is the paging cursor.
+"""
 
 from __future__ import annotations
 
@@ -20,39 +24,51 @@ from workers.web.console.request_context import Visit
 from workers.web.console.safe_text import Shown
 
 _LISTED_MAX: Final = 50
-_SUGGESTED_MAX: Final = 500
-_WRONG: Final = "?"
-"""Stands in an address for a wrong value. What was typed may be a patient's name."""
+_SUGGESTED_SENDERS_MAX: Final = 500
+_INVALID_VALUE: Final = "?"
+"""Replaces an invalid value in a URL, because what the operator typed may be a patient's name."""
 _LABELS: Final = {"kind": "Kind", "sender": "Sender", "state": "State", "since": "Since", "until": "Until"}
 
 
 async def submit(visit: Visit) -> Response:
-    """Go to the address of a search, which can be bookmarked. Only values that were checked get into it."""
-    typed = {name: visit.field(name) for name in _LABELS}
-    return RedirectResponse(_address(await _checked(visit, typed)), 303)
+    """Redirect to the URL of a search, which can be bookmarked. Only validated values get into the URL."""
+    raw_filters = {name: visit.field(name) for name in _LABELS}
+    return RedirectResponse(_search_url(await _sanitize_filters(visit, raw_filters)), 303)
 
 
 async def list_page(visit: Visit) -> Response:
-    """List the messages that the address asks for, or say which filter is wrong."""
-    asked, zone = visit.request.query_params, visit.site.programme.policy.zone
-    typed = {name: asked.get(name, "").strip() for name in FIELDS}
-    filters = await _checked(visit, {name: typed[name] for name in _LABELS})
+    """List the messages that match the URL's filters, or explain which filter is invalid."""
+    query = visit.request.query_params
+    zone = visit.site.programme.policy.zone
+    raw_filters = {name: query.get(name, "").strip() for name in FIELDS}
+    filters = await _sanitize_filters(visit, {name: raw_filters[name] for name in _LABELS})
     try:
-        _check_names(asked)
-        found = await find_messages(visit.site.store, typed, zone, limit=_LISTED_MAX)
+        _check_filter_names(query)
+        results = await find_messages(visit.site.store, raw_filters, zone, limit=_LISTED_MAX)
     except WrongFilter as error:
-        form = await _form(visit, filters)
+        form = await _build_form(visit, filters)
         return await visit.page("search", "Nothing was searched", status=400, wrong=error, labels=_LABELS, form=form)
+    form = await _build_form(visit, filters)
+    retention_days = visit.site.programme.policy.inbox_days
+    incomplete_warning = Shown(CUT_SHORT) if results.is_cut_short else None  # Some messages were not searched.
+    first_page_url = Shown(_search_url(filters)) if raw_filters["before"] else None
     return await visit.page(
-        "search", "Messages", wrong=None, form=await _form(visit, filters), days=visit.site.programme.policy.inbox_days,
-        rows=[shown_row(visit, message) for message in found.messages], in_backlog=found.in_backlog,
-        cut_short=Shown(CUT_SHORT) if found.is_cut_short else None, backlog_path=backlog_address(filters),
-        older=_older(filters, found), newest=Shown(_address(filters)) if typed["before"] else None,
-    )  # fmt: skip
+        "search",
+        "Messages",
+        wrong=None,
+        form=form,
+        days=retention_days,
+        rows=[shown_row(visit, message) for message in results.messages],
+        in_backlog=results.in_backlog,
+        cut_short=incomplete_warning,
+        backlog_path=backlog_address(filters),
+        older=_older_page_url(filters, results),
+        newest=first_page_url,
+    )
 
 
 def shown_row(visit: Visit, message: ListedMessage) -> Mapping[str, object]:
-    """Return one message as a list shows it."""
+    """Return the template variables for one row of a message list."""
     return {
         "seq": message.seq,
         "id": safe_text.identifier(message.message_id),
@@ -64,55 +80,58 @@ def shown_row(visit: Visit, message: ListedMessage) -> Mapping[str, object]:
 
 
 def backlog_address(filters: Mapping[str, str]) -> Shown:
-    """Return the address that lists what these filters select in the backlog."""
-    return Shown(_address({**filters, "state": RECEIVED}))
+    """Return the URL that lists the messages in the backlog that match these filters."""
+    return Shown(_search_url({**filters, "state": RECEIVED}))
 
 
-def _check_names(asked: QueryParams) -> None:
+def _check_filter_names(query: QueryParams) -> None:
     """Refuse a filter that would be ignored."""
-    for name in asked:
+    for name in query:
         if name not in FIELDS:
             raise WrongFilter(safe_text.identifier(name), f"There is no such filter. Use {', '.join(FIELDS)}.")
-        if len(asked.getlist(name)) > 1:
+        if len(query.getlist(name)) > 1:
             raise WrongFilter(name, "Give this filter only once.")
 
 
-async def _checked(visit: Visit, typed: Mapping[str, str]) -> dict[str, str]:
-    """Return the filters that are set, with a mark in place of each wrong value."""
+async def _sanitize_filters(context: Visit, raw_filters: Mapping[str, str]) -> dict[str, str]:
+    """Return the filters that are set, with a placeholder for each invalid value."""
 
-    async def unit(tx: Transaction) -> dict[str, str]:
-        checked = {name: value for name, value in typed.items() if value}
-        for name, value in checked.items():
+    async def sanitize(tx: Transaction) -> dict[str, str]:
+        sanitized = {name: value for name, value in raw_filters.items() if value}
+        for name, value in sanitized.items():
             try:
-                await read_filters(tx, {name: value}, visit.site.programme.policy.zone)
+                await read_filters(tx, {name: value}, context.site.programme.policy.zone)
             except WrongFilter:
-                checked[name] = _WRONG
-        return checked
+                sanitized[name] = _INVALID_VALUE
+        return sanitized
 
-    return await visit.site.store.read(unit)
+    return await context.site.store.read(sanitize)
 
 
-async def _form(visit: Visit, filters: Mapping[str, str]) -> Mapping[str, object]:
-    zone = visit.site.programme.policy.zone
-    senders = await visit.site.store.read(lambda tx: message_search.senders(tx, limit=_SUGGESTED_MAX))
-    values = dict.fromkeys(_LABELS, "") | {name: value for name, value in filters.items() if value != _WRONG}
-    values["state"] = {state: word for word, state in STATES.items()}.get(values["state"], values["state"])
+async def _build_form(context: Visit, filters: Mapping[str, str]) -> Mapping[str, object]:
+    """Return the current values and the suggestions of the search form."""
+    zone = context.site.programme.policy.zone
+    senders = await context.site.store.read(lambda tx: message_search.senders(tx, limit=_SUGGESTED_SENDERS_MAX))
+    values = dict.fromkeys(_LABELS, "") | {name: value for name, value in filters.items() if value != _INVALID_VALUE}
+    labels_by_state = {state: label for label, state in STATES.items()}
+    values["state"] = labels_by_state.get(values["state"], values["state"])
     for name in ("since", "until"):
-        values[name] = values[name] and _local(values[name], zone)
+        if values[name]:
+            values[name] = _format_local_time(values[name], zone)
     choices = {"kinds": (*sorted(kinds()), UNKNOWN_KIND), "states": STATES, "senders": senders}
     return {**values, **choices, "is_filtered": bool(filters)}
 
 
-def _local(text: str, zone: tzinfo) -> str:
+def _format_local_time(text: str, zone: tzinfo) -> str:
     """Return a time as the form's field takes it: in the program's zone, without an offset."""
-    moment = datetime.fromisoformat(text)
-    local = moment.astimezone(zone) if moment.tzinfo else moment
+    timestamp = datetime.fromisoformat(text)
+    local = timestamp.astimezone(zone) if timestamp.tzinfo else timestamp
     return local.replace(tzinfo=None).isoformat(timespec="seconds" if local.second else "minutes")
 
 
-def _older(filters: Mapping[str, str], found: Found) -> Shown | None:
-    return None if found.next_before is None else Shown(_address({**filters, "before": str(found.next_before)}))
+def _older_page_url(filters: Mapping[str, str], results: Found) -> Shown | None:
+    return None if results.next_before is None else Shown(_search_url({**filters, "before": str(results.next_before)}))
 
 
-def _address(filters: Mapping[str, str]) -> str:
+def _search_url(filters: Mapping[str, str]) -> str:
     return f"/messages?{urlencode(filters)}" if filters else "/messages"

@@ -1,4 +1,4 @@
-"""Know who is signed in at the console, and with which rights. Sessions are in memory and end with the process."""
+"""Track who is signed in to the console, and with which permissions. Sessions are in memory and end with the process."""
 
 from __future__ import annotations
 
@@ -15,19 +15,22 @@ from workers.web.console.safe_text import Shown
 
 RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
 
-_LONGEST, _IDLE = timedelta(hours=8), timedelta(minutes=30)
+_LIFETIME = timedelta(hours=8)
+_IDLE_TIMEOUT = timedelta(minutes=30)
 
 
 @dataclass(slots=True)
 class Session:
-    """A signed-in operator. ``said`` is what the next page tells about the last action."""
+    """The session of a signed-in operator."""
 
     operator: str
     rights: frozenset[str]
     begun_at: datetime
     used_at: datetime
     said: Shown | None = None
+    """The flash message about the last action, which the next page shows."""
     is_refusal: bool = False
+    """Whether the flash message is an error."""
 
 
 @dataclass(slots=True)
@@ -36,27 +39,33 @@ class Sessions:
 
     store: Store
     clock: Callable[[], datetime]
-    _open: dict[str, Session] = field(default_factory=dict)
+    _by_cookie: dict[str, Session] = field(default_factory=dict)
 
     async def use_link(self, link_secret: str) -> str | None:
         """Use a one-time link. Return the value of the new cookie, or None if the link is not valid."""
         now = self.clock()
-        taken = await self.store.write(lambda tx: sign_ins.take(tx, link_secret, now))
-        return None if taken is None else self.begin(*taken)
+        grant = await self.store.write(lambda tx: sign_ins.take(tx, link_secret, now))
+        if grant is None:
+            return None
+        operator, rights = grant
+        return self.begin(operator, rights)
 
     def begin(self, operator: str, rights: frozenset[str]) -> str:
         """Begin the session of an operator. Return the value of the new cookie."""
         now = self.clock()
-        self._open = {value: one for value, one in self._open.items() if not self._is_over(one, now)}
+        self._by_cookie = {
+            value: session for value, session in self._by_cookie.items() if not self._is_expired(session, now)
+        }
         cookie = secrets.token_urlsafe(32)
-        self._open[cookie] = Session(operator, rights, now, now)
+        self._by_cookie[cookie] = Session(operator, rights, begun_at=now, used_at=now)
         return cookie
 
     def find(self, cookie: str, *, is_refresh: bool) -> Session | None:
         """Return the session of a cookie. A page that updates itself does not count as activity."""
-        session, now = self._open.get(cookie), self.clock()
-        if session is None or self._is_over(session, now):
-            self._open.pop(cookie, None)
+        session = self._by_cookie.get(cookie)
+        now = self.clock()
+        if session is None or self._is_expired(session, now):
+            self._by_cookie.pop(cookie, None)
             return None
         if not is_refresh:
             session.used_at = now
@@ -64,8 +73,8 @@ class Sessions:
 
     def end(self, cookie: str) -> None:
         """Sign the operator out."""
-        self._open.pop(cookie, None)
+        self._by_cookie.pop(cookie, None)
 
     @staticmethod
-    def _is_over(session: Session, now: datetime) -> bool:
-        return now - session.begun_at > _LONGEST or now - session.used_at > _IDLE
+    def _is_expired(session: Session, now: datetime) -> bool:
+        return now - session.begun_at > _LIFETIME or now - session.used_at > _IDLE_TIMEOUT

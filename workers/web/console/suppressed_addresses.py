@@ -1,4 +1,8 @@
-"""The page that lists the addresses that bounces have stopped, and restores them."""
+"""The console page that lists suppressed email addresses, and restores them.
+
+An address is suppressed ("stopped" on the page) after emails to it have bounced. Each suppression has a number (``no``), which
+forms and URLs use in place of the address.
+"""
 
 from __future__ import annotations
 
@@ -22,69 +26,75 @@ _FILTERS: Final = ("domain", "status", "since", "until", "only")
 
 
 async def stopped_page(visit: Visit) -> Response:
-    """List the stopped addresses that the filters select."""
+    """List the suppressed addresses that match the filters."""
     filters = {name: visit.request.query_params.get(name, "").strip() for name in _FILTERS}
     try:
-        found = await _find(visit, filters)
+        suppressions = await _find_suppressions(visit, filters)
     except WrongFilter as error:
-        return _refuse(visit, error)
+        return _reject_filter(visit, error)
     return await visit.page(
         "stopped",
         "Stopped addresses",
         filters=filters,
-        rows=found[:_LISTED_MAX],
-        number=len(found),
+        rows=suppressions[:_LISTED_MAX],
+        number=len(suppressions),
         cause_of=cause_of,
     )
 
 
 async def submit(visit: Visit) -> Response:
-    """Go to the list for the filters that were typed, if they can be used."""
+    """Validate the search form, and redirect to the filtered list."""
     filters = {name: visit.field(name) for name in _FILTERS}
-    address = normalise_address(filters.pop("domain")) if "@" in filters["domain"][1:] else None
+    # The first field takes a domain, with or without a leading @, or a whole address. An address is replaced by its number.
+    is_whole_address = "@" in filters["domain"][1:]
+    address = normalise_address(filters.pop("domain")) if is_whole_address else None
     try:
-        found = await _find(visit, filters)
+        suppressions = await _find_suppressions(visit, filters)
     except WrongFilter as error:
-        return _refuse(visit, error)
+        return _reject_filter(visit, error)
     if address is not None:
-        numbers = [stop.no for stop in found if normalise_address(stop.address) == address]
+        numbers = [suppression.no for suppression in suppressions if normalise_address(suppression.address) == address]
         if not numbers:
-            return visit.refuse(_path_of(filters), "This address is not among the stopped ones.")
+            return visit.refuse(_list_url(filters), "This address is not among the stopped ones.")
         filters["only"] = str(numbers[0])
-    return RedirectResponse(_path_of(filters), 303)
+    return RedirectResponse(_list_url(filters), 303)
 
 
 async def restore(visit: Visit) -> Response:
-    """Restore the chosen addresses, or all that match if they are still as many as the operator saw."""
-    filters, decision = {name: visit.field(name) for name in _FILTERS}, visit.decision()
+    """Restore the checked addresses, or all that match the filters if their count is still what the operator saw."""
+    filters = {name: visit.field(name) for name in _FILTERS}
+    decision = visit.decision()
     try:
-        matching = [stop.no for stop in await _find(visit, filters)]
+        matching = [suppression.no for suppression in await _find_suppressions(visit, filters)]
     except WrongFilter as error:
-        return _refuse(visit, error)
-    back, seen = _path_of(filters), visit.numbers("all")
-    if seen and seen != [len(matching)]:
-        return visit.refuse(back, "Nothing was done, because the list has changed. Look at it again.")
-    numbers = matching if seen else visit.numbers("no")
+        return _reject_filter(visit, error)
+    list_url = _list_url(filters)
+    # The checkbox "All" sends the number of matches that the page showed. Otherwise this list is empty.
+    displayed_count = visit.numbers("all")
+    if displayed_count and displayed_count != [len(matching)]:
+        return visit.refuse(list_url, "Nothing was done, because the list has changed. Look at it again.")
+    numbers = matching if displayed_count else visit.numbers("no")
     if not numbers:
-        return visit.refuse(back, "Nothing was done. Choose one or more lines first.")
-    if decision is None:
-        return visit.refuse(back)
-    done = sum([is_done async for _, is_done in RESTORE.perform(visit.site.store, numbers, decision)])
-    return visit.go(_PATH, f"{safe_text.counted(done, 'address', 'addresses')} restored.")
+        return visit.refuse(list_url, "Nothing was done. Choose one or more lines first.")
+    if decision is None:  # The operator gave no reason for the audit trail.
+        return visit.refuse(list_url)
+    results = RESTORE.perform(visit.site.store, numbers, decision)
+    restored = [number async for number, was_restored in results if was_restored]
+    return visit.go(_PATH, f"{safe_text.counted(len(restored), 'address', 'addresses')} restored.")
 
 
-async def _find(visit: Visit, filters: Mapping[str, str]) -> list[StoppedAddress]:
-    only = filters["only"]
-    if only and not (only.isascii() and only.isdigit()):
+async def _find_suppressions(context: Visit, filters: Mapping[str, str]) -> list[StoppedAddress]:
+    selected_number = filters["only"]
+    if selected_number and not (selected_number.isascii() and selected_number.isdigit()):
         raise WrongFilter("address", "Type it into the first field.")
-    found = await find_stopped(visit.site.store, filters, visit.site.programme.policy.zone)
-    return [stop for stop in found if only in ("", str(stop.no))]
+    suppressions = await find_stopped(context.site.store, filters, context.site.programme.policy.zone)
+    return [suppression for suppression in suppressions if selected_number in ("", str(suppression.no))]
 
 
-def _refuse(visit: Visit, error: WrongFilter) -> Response:
-    return visit.refuse(_PATH, f'The filter "{error.field}" is wrong, so all addresses are listed. {error.text}')
+def _reject_filter(context: Visit, error: WrongFilter) -> Response:
+    return context.refuse(_PATH, f'The filter "{error.field}" is wrong, so all addresses are listed. {error.text}')
 
 
-def _path_of(filters: Mapping[str, str]) -> str:
+def _list_url(filters: Mapping[str, str]) -> str:
     query = urlencode({name: value for name, value in filters.items() if value})
     return f"{_PATH}?{query}" if query else _PATH

@@ -1,1 +1,1 @@
-"""Pages for developers of portals and pharmacy systems, on the address of the HTTP entrance."""
+"""Documentation pages for developers of portals and pharmacy systems, served by the HTTP API."""

@@ -1,4 +1,4 @@
-"""Describe the fields of a message in words."""
+"""Describe the fields of a message in English, from its JSON Schema, for the developers' guide."""
 
 from __future__ import annotations
 
@@ -11,15 +11,27 @@ from messages.message import Message
 Schema = dict[str, Any]
 
 _FORMATS = {"date": "date, such as 1980-01-31", "date-time": "time with its zone, such as 2026-12-01T09:30:00Z"}
+
+
+class _TypeWording(NamedTuple):
+    """How to describe one JSON type."""
+
+    label: str
+    min_keyword: str = ""
+    """The JSON Schema keyword of the lower limit, if the type has one."""
+    max_keyword: str = ""
+    unit: str = ""
+
+
 _TYPES = {
-    "string": ("text", "minLength", "maxLength", " characters"),
-    "array": ("list", "minItems", "maxItems", " entries"),
-    "integer": ("whole number", "minimum", "maximum"),
-    "number": ("number", "minimum", "maximum"),
-    "boolean": ("true or false",),
-    "object": ("object",),
+    "string": _TypeWording("text", "minLength", "maxLength", " characters"),
+    "array": _TypeWording("list", "minItems", "maxItems", " entries"),
+    "integer": _TypeWording("whole number", "minimum", "maximum"),
+    "number": _TypeWording("number", "minimum", "maximum"),
+    "boolean": _TypeWording("true or false"),
+    "object": _TypeWording("object"),
 }
-"""The word for each JSON type, the names of its limits, and their unit."""
+_ANY_TYPE = _TypeWording("any value")
 
 
 class FieldRow(NamedTuple):
@@ -34,47 +46,53 @@ class FieldRow(NamedTuple):
 def fields_of(model: type[Message]) -> Sequence[FieldRow]:
     """Return all fields of a JSON message. The fields of an object or of a list's entries follow it."""
     schema = model.model_json_schema()
-    return tuple(_rows(schema, schema.get("$defs", {}), ""))
+    return tuple(_list_fields(schema, schema.get("$defs", {}), ""))
 
 
-def _rows(schema: Schema, models: Schema, before: str) -> Iterator[FieldRow]:
+def _list_fields(schema: Schema, definitions: Schema, path_prefix: str) -> Iterator[FieldRow]:
     required = schema.get("required", ())
     for name, field in schema.get("properties", {}).items():
-        path, found = before + name, _resolved(field, models)
-        yield FieldRow(path, name in required, _content(found))
-        if "items" in found:
-            path, found = f"{path}[]", _resolved(found["items"], models)
-            if found.get("type") != "object":
-                yield FieldRow(path, False, _content(found))
-        yield from _rows(found, models, f"{path}.")
+        path = path_prefix + name
+        resolved = _resolve(field, definitions)
+        yield FieldRow(path, name in required, _describe_content(resolved))
+        if "items" in resolved:
+            path = f"{path}[]"
+            resolved = _resolve(resolved["items"], definitions)
+            if resolved.get("type") != "object":
+                yield FieldRow(path, False, _describe_content(resolved))
+        yield from _list_fields(resolved, definitions, f"{path}.")
 
 
-def _resolved(field: Schema, models: Schema) -> Schema:
-    """Return what a field contains if it is not null."""
-    for one in field.get("anyOf", ()):
-        if one.get("type") != "null":
-            return _resolved(one, models) | {key: field[key] for key in ("writeOnly",) if key in field}
+def _resolve(field: Schema, definitions: Schema) -> Schema:
+    """Return the schema of a field's non-null value, following a ``$ref`` to its definition."""
+    for alternative in field.get("anyOf", ()):
+        if alternative.get("type") != "null":
+            secret_flag = {"writeOnly": field["writeOnly"]} if "writeOnly" in field else {}
+            return _resolve(alternative, definitions) | secret_flag
     if "$ref" in field:
-        found: Schema = models[field["$ref"].rpartition("/")[2]]
-        return found
+        resolved: Schema = definitions[field["$ref"].rpartition("/")[2]]
+        return resolved
     return field
 
 
-def _content(field: Schema) -> str:
+def _describe_content(field: Schema) -> str:
     if field.get("writeOnly"):
         return "a secret: in plain text over HTTP, sealed over AMQP"
-    if choices := field.get("enum") or ([field["const"]] if "const" in field else []):
+    choices = field.get("enum")
+    if not choices and "const" in field:
+        choices = [field["const"]]
+    if choices:
         return f"one of: {', '.join(map(str, choices))}"
-    what, *limits = _TYPES.get(field.get("type", ""), ("any value",))
-    return _limited(_FORMATS.get(field.get("format", ""), what), field, *limits)
+    wording = _TYPES.get(field.get("type", ""), _ANY_TYPE)
+    label = _FORMATS.get(field.get("format", ""), wording.label)
+    return _add_limits(label, field.get(wording.min_keyword), field.get(wording.max_keyword), wording.unit)
 
 
-def _limited(what: str, field: Schema, least: str = "", most: str = "", unit: str = "") -> str:
-    """Add the limits of a field. A text of at least one character needs no words."""
-    low, high = field.get(least), field.get(most)
-    has_least = low is not None and (low > 1 or not unit)
-    if has_least and high is not None:
-        return f"{what}, {low:,} to {high:,}{unit}"
-    if has_least:
-        return f"{what}, at least {low:,}{unit}"
-    return what if high is None else f"{what}, at most {high:,}{unit}"
+def _add_limits(label: str, minimum: float | None, maximum: float | None, unit: str) -> str:
+    """Append a field's limits to its label. A minimum length of one is not worth mentioning."""
+    shows_minimum = minimum is not None and (minimum > 1 or not unit)
+    if shows_minimum and maximum is not None:
+        return f"{label}, {minimum:,} to {maximum:,}{unit}"
+    if shows_minimum:
+        return f"{label}, at least {minimum:,}{unit}"
+    return label if maximum is None else f"{label}, at most {maximum:,}{unit}"
