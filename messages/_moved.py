@@ -491,6 +491,7 @@ MOVED = {
     "workers.fhir.question:Owner": "workers._legacy",
     "workers.fhir.question:Patient": "workers._legacy",
     "workers.fhir.question:Resource": "workers.fhir.elements",
+    "workers.fhir.response:Json": "workers.fhir.bundle",
     "workers.fhir.users:Found": "handlers.accounts.practitioners",
     "workers.fhir.users:account_of": "handlers.accounts.practitioners",
     "workers.history_page.assessments": "workers.patient_report.assessments",
