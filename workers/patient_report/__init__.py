@@ -1,1 +1,1 @@
-"""Show an answer about a patient's history as a page for screen, paper and fax, or as plain text."""
+"""Render a patient report (a prescription history) as a page for screen, paper and fax, or as plain text."""

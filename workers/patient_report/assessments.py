@@ -1,4 +1,10 @@
-"""Word the assessments of a report. Only a complete one that was not reached may say "no" or "at most" (rule 93)."""
+"""Describe the risk indicators of a patient report whose thresholds were not reached, or may not have been.
+
+There are three indicators (``rule``): many prescribers and pharmacies, an opioid together with a benzodiazepine, and a
+high daily dose in morphine milligram equivalents (MME). An ``Assessment`` is the result for one of them. Its
+``highest`` is the peak number of prescribers, days of overlap or MME per day. Unless the assessment is complete, that
+is only a lower bound, so only a complete assessment may say "no" or "at most" (rule 93).
+"""
 
 from __future__ import annotations
 
@@ -9,48 +15,71 @@ from workers.patient_report.wording import count, number
 
 def not_reached(report: HistoryReport) -> list[str]:
     """Return a sentence for each indicator that is known not to be reached."""
-    if (limits := report.thresholds) is None:
+    if report.thresholds is None:
         return []
-    found = (one for one in reversed(report.assessments or ()) if one.result == "not_reached" and one.is_complete)
-    return [_at_most(one, report, limits) for one in found]
+    return [
+        _describe_upper_bound(assessment, report, report.thresholds)
+        for assessment in reversed(report.assessments or ())
+        if assessment.result == "not_reached" and assessment.is_complete
+    ]
 
 
 def cannot_tell(report: HistoryReport) -> list[str]:
-    """Return a sentence for each indicator that may be reached or not."""
-    if (limits := report.thresholds) is None:
+    """Return a sentence for each indicator that could not be determined."""
+    if report.thresholds is None:
         return []
-    found = (one for one in reversed(report.assessments or ()) if one.result != "reached")
-    return [_at_least(one, limits) for one in found if one.result == "cannot_tell" or not one.is_complete]
+    sentences = []
+    for assessment in reversed(report.assessments or ()):
+        is_uncertain = assessment.result == "cannot_tell" or not assessment.is_complete
+        if is_uncertain and assessment.result != "reached":
+            sentences.append(_describe_lower_bound(assessment, report.thresholds))
+    return sentences
 
 
-def _at_most(one: Assessment, report: HistoryReport, limits: Thresholds) -> str:
-    if one.rule == "prescribers_and_dispensers":
-        return f"At most {_people(one, limits)}." if one.highest else "No prescriber or pharmacy of a monitored drug."
-    if one.rule == "opioid_with_benzodiazepine":
+def _describe_upper_bound(assessment: Assessment, report: HistoryReport, thresholds: Thresholds) -> str:
+    """Describe an indicator that is known to have stayed below its threshold."""
+    if assessment.rule == "prescribers_and_dispensers":
+        return (
+            f"At most {_describe_providers(assessment, thresholds)}."
+            if assessment.highest
+            else "No prescriber or pharmacy of a monitored drug."
+        )
+    if assessment.rule == "opioid_with_benzodiazepine":
         return "No day with opioid and benzodiazepine."
     opioids = [fill for fill in report.fills if fill.drug_class == "opioid"]
-    if not opioids and not one.highest:
+    if not opioids and not assessment.highest:
         return "No opioid."
-    highest = [f"At most {number(one.highest)} MME a day (threshold {limits.daily_mme})."] if one.highest else []
-    without_mme = {
+    sentences = []
+    if assessment.highest:
+        sentences.append(f"At most {number(assessment.highest)} MME a day (threshold {thresholds.daily_mme}).")
+    # The assessment is complete, so an opioid without an MME can only be one of these two.
+    drugs_without_mme = {
         "Methadone from a treatment program" if is_treatment(fill) else "Buprenorphine"
         for fill in opioids
         if not fill.mme_per_day
     }
-    apart = [f"{name} is an opioid, but has no MME." for name in sorted(without_mme)]
-    return " ".join(highest + apart) or "No day with an opioid yet."
+    sentences += [f"{name} is an opioid, but has no MME." for name in sorted(drugs_without_mme)]
+    return " ".join(sentences) or "No day with an opioid yet."
 
 
-def _at_least(one: Assessment, limits: Thresholds) -> str:
-    if one.rule == "prescribers_and_dispensers":
-        return f"At least {_people(one, limits)}." if one.highest else "The number of prescribers is not known."
-    if one.rule == "opioid_with_benzodiazepine":
+def _describe_lower_bound(assessment: Assessment, thresholds: Thresholds) -> str:
+    if assessment.rule == "prescribers_and_dispensers":
+        return (
+            f"At least {_describe_providers(assessment, thresholds)}."
+            if assessment.highest
+            else "The number of prescribers is not known."
+        )
+    if assessment.rule == "opioid_with_benzodiazepine":
         return "An opioid with a benzodiazepine cannot be ruled out."
-    known = f"A peak of at least {number(one.highest)} MME a day" if one.highest else "The daily MME is not known"
-    return f"{known} (threshold {limits.daily_mme})."
+    peak = "The daily MME is not known"
+    if assessment.highest:
+        peak = f"A peak of at least {number(assessment.highest)} MME a day"
+    return f"{peak} (threshold {thresholds.daily_mme})."
 
 
-def _people(one: Assessment, limits: Thresholds) -> str:
-    people = f"{count(int(one.highest), 'prescriber')} and {count(one.pharmacies or 0, 'pharmacy', 'pharmacies')}"
-    threshold = f"{limits.prescribers} prescribers and {limits.pharmacies} pharmacies"
-    return f"{people} within {limits.window_days} days (threshold {threshold})"
+def _describe_providers(assessment: Assessment, thresholds: Thresholds) -> str:
+    prescribers = count(int(assessment.highest), "prescriber")
+    pharmacies = count(assessment.pharmacies or 0, "pharmacy", "pharmacies")
+    providers = f"{prescribers} and {pharmacies}"
+    threshold = f"{thresholds.prescribers} prescribers and {thresholds.pharmacies} pharmacies"
+    return f"{providers} within {thresholds.window_days} days (threshold {threshold})"

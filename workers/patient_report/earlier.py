@@ -1,4 +1,8 @@
-"""Summarize the past periods of an indicator in one line, however often its threshold was reached (rule 92)."""
+"""Summarize the past periods of a risk indicator in one line, however often its threshold was reached (rule 92).
+
+An ``Indicator`` is one run of days, from ``day`` to ``last_day``, on which a threshold such as the daily dose was
+reached.
+"""
 
 from __future__ import annotations
 

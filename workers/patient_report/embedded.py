@@ -1,4 +1,4 @@
-"""Render a report as a part of another site's page. Its styles are a file, and leave the rest of the page alone."""
+"""Render a patient report inside another site's page. Its stylesheet is scoped, so it does not affect the rest of the page."""
 
 from __future__ import annotations
 
@@ -15,39 +15,45 @@ from workers.patient_report.view import view
 
 _SELECTORS: Final = re.compile(r"(?:^|(?<=[{}]))\s*([^{}@;]+)\{")
 _RESET: Final = ".report :where(:not(svg,svg *,button)){all:revert}"
-"""Takes back the site's styles. Drawings keep theirs, because their coordinates are styles too."""
-_COPIED: Final = (".shade", ".m", ".t")
+"""Reverts the host site's styles. SVG elements are exempt, because their coordinates are styles too."""
+_UNSCOPED_SELECTORS: Final = (".shade", ".m", ".t")
 """Each lane of the timeline copies these shapes with ``<use>``, and a copy has no ancestors for a selector."""
 _ARTICLE: Final = Markup('<article class="report">{}{}</article>')
 
 
 def report_article(answer: HistoryAnswer, *, add_form: str = "") -> Markup:
-    """Return the report of an answer. ``add_form`` is the id of the form whose field ``persons`` adds a similar person."""
+    """Return the report in a reply as an HTML article.
+
+    ``add_form`` is the ID of the HTML form whose field ``persons`` adds a similar patient's records to the report.
+    """
     report = answer.report
     assert report is not None, "the caller shows other answers itself"
-    facts = {"v": view(report, answer.persons), "r": report, "animal": answer.animal, "add_form": add_form}
-    return _ARTICLE.format(_rendered("heading.html", **facts), _rendered("content.html", **facts))
+    variables = {"v": view(report, answer.persons), "r": report, "animal": answer.animal, "add_form": add_form}
+    return _ARTICLE.format(_render("heading.html", **variables), _render("content.html", **variables))
 
 
 def running_head(report: HistoryReport) -> Markup:
     """Return the CSS that prints the patient's name on each page. It must stand in the page, and never in a cached file."""
-    return _rendered("running_head.css", r=report)
+    return _render("running_head.css", r=report)
 
 
 @cache
 def stylesheet() -> str:
     """Return the report's CSS, limited to its article."""
-    rules = theme() + str(_rendered("page.css") + _rendered("report.css"))
-    return _RESET + _SELECTORS.sub(
-        lambda found: ",".join(_scoped(part.strip()) for part in found[1].split(",")) + "{", rules
-    )
+    rules = theme() + str(_render("page.css") + _render("report.css"))
+    return _RESET + _SELECTORS.sub(_scope_selector_list, rules)
 
 
-def _scoped(selector: str) -> str:
-    if selector in _COPIED:
+def _scope_selector_list(match: re.Match[str]) -> str:
+    selectors = [_scope_selector(selector.strip()) for selector in match[1].split(",")]
+    return ",".join(selectors) + "{"
+
+
+def _scope_selector(selector: str) -> str:
+    if selector in _UNSCOPED_SELECTORS:
         return selector
     return ".report" if selector in (":root", "body") else f".report {selector}"
 
 
-def _rendered(name: str, **facts: object) -> Markup:
-    return Markup(environment().get_template(name).render(**facts))  # noqa: S704 - the templates escape what they place
+def _render(name: str, **variables: object) -> Markup:
+    return Markup(environment().get_template(name).render(**variables))  # noqa: S704 - the templates escape what they place

@@ -1,4 +1,10 @@
-"""Word what a report says about one fill. The page, the terminal and FHIR use the same words."""
+"""Describe one fill (a dispensed prescription) in words. The report page, the CLI and the FHIR API share these texts.
+
+The patient is assumed to take a fill from ``starts_on`` to ``ends_on``. An early refill starts when the previous supply
+ends. ``marks`` are flags, such as "late". An opioid's dose is given in morphine milligram equivalents
+(``mme_per_day``). Buprenorphine, and methadone from an opioid treatment program, have no MME and have ``mg_per_day``
+instead. ``is_unknown`` means that the drug, or an ingredient of a compound, could not be identified.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +17,7 @@ from messages.history_report import UNKNOWN_DAYS_MAX, Fill, HistoryReport
 from messages.values.sentences import joined
 from workers.patient_report.wording import count, long, number, readable, within
 
-_MARKS: Final = {
+_FLAG_TEXTS: Final = {
     "late": "reported late",
     "not_reportable": "need not be reported",
     "imported": "from the earlier system",
@@ -19,14 +25,16 @@ _MARKS: Final = {
     "days_supply_unknown": "days' supply unknown",
     "days_supply_doubted": "days' supply doubted",
 }
-_ABOUT_REPORTING: Final = ("late", "not_reportable", "exempt")
+_REPORTING_FLAGS: Final = ("late", "not_reportable", "exempt")
 _PLAIN_ROUTES: Final = ("", "oral")
 _FORMS_WITH_ROUTE: Final = ("inject", "patch", "supposit", "lozenge", "film")
+"""Dosage forms that imply their route of administration."""
 
 
 def drug_name(fill: Fill, *, is_brief: bool = False) -> str:
-    """Write Morphine 50 mg/mL injection. ``is_brief`` leaves out the form of a plain tablet."""
-    name, form = readable(fill.drug), fill.form
+    """Return a name such as "Morphine 50 mg/mL injection". ``is_brief`` omits the dosage form of a plain tablet."""
+    name = readable(fill.drug)
+    form = fill.form
     if fill.is_compound and "compound" not in f"{name} {form}".casefold():
         form = f"{form} compound".strip()
     if fill.route not in _PLAIN_ROUTES and not any(word in form for word in (fill.route, *_FORMS_WITH_ROUTE)):
@@ -45,7 +53,7 @@ def group_by_product(fills: Iterable[Fill]) -> list[list[Fill]]:
 
 
 def amount(fill: Fill) -> str:
-    """Write 240 mL. Pieces need no unit."""
+    """Return the quantity with its unit, such as "240 mL". A count of pieces has no unit."""
     return fill.quantity if fill.unit in ("", "each") else f"{fill.quantity}\u00a0{fill.unit}"
 
 
@@ -55,7 +63,7 @@ def has_days(fill: Fill) -> bool:
 
 
 def has_end(fill: Fill) -> bool:
-    """Return whether ``ends_on`` is the last day of the supply. One with an unknown or a doubted length may last longer."""
+    """Return whether ``ends_on`` is reliable. A fill with an unknown or questionable days' supply may last longer."""
     return has_days(fill) and not is_doubted(fill)
 
 
@@ -66,7 +74,7 @@ def may_end_on(fill: Fill) -> date:
 
 
 def last_end(fills: Iterable[Fill]) -> date | None:
-    """Return the day on which the last of these supplies ends; None if there is none, or if nobody knows."""
+    """Return the day on which the last of these supplies ends, or None if there are none or the day is unknown."""
     last = max(fills, key=may_end_on, default=None)
     return last.ends_on if last is not None and has_end(last) else None
 
@@ -94,39 +102,55 @@ def is_superseded(fill: Fill) -> bool:
 
 
 def kind(fill: Fill) -> str:
-    """Write what the name of a product does not tell. The dose of an opioid tells what it is."""
+    """Return the type of product if its name does not make that obvious. Opioids need none, because they show an MME."""
     if fill.is_device:
         return "" if "diabetes" in fill.drug.casefold() else "diabetes supply"
-    return "benzodiazepine" if fill.drug_class == "benzodiazepine" else "sedative" if fill.is_sedative else ""
+    if fill.drug_class == "benzodiazepine":
+        return "benzodiazepine"
+    return "sedative" if fill.is_sedative else ""
 
 
 def daily_dose(fills: Sequence[Fill], *, per: str = " a day") -> str:
-    """Write 4 mg a day, for fills of one product that are taken at once. A mixture names its ingredients."""
+    """Return the total dose, such as "4 mg a day", of concurrent fills of one product. A mixture names its ingredients."""
+    totals = _sum_daily_doses(fills)
+    if not totals:  # Reports of earlier releases have only ``mg_per_day``, for buprenorphine.
+        milligrams = [fill.mg_per_day for fill in fills if fill.mg_per_day is not None]
+        if milligrams:
+            return f"{number(sum(milligrams), digits=2)}\u00a0mg{per}"
+    is_mixture = len(totals) > 1 or any("/" in fill.drug or fill.is_compound for fill in fills)
+    doses = []
+    for (ingredient, unit), total in totals.items():
+        name = within(readable(ingredient)) if is_mixture else ""
+        digits = 3 if total < 1 else 2
+        doses.append(f"{name} {number(total, digits=digits)}\u00a0{unit}".lstrip())
+    is_hourly_rate = any(unit.endswith("/h") for _, unit in totals)
+    suffix = "" if is_hourly_rate or not doses else per
+    return joined(doses) + suffix
+
+
+def _sum_daily_doses(fills: Sequence[Fill]) -> dict[tuple[str, str], float]:
+    """Return the total daily amount by ingredient and unit."""
     totals: dict[tuple[str, str], float] = defaultdict(float)
     for fill in fills:
-        for part in fill.daily_doses or ():
-            totals[part.ingredient, part.unit] += part.amount
-    if not totals and (known := [fill.mg_per_day for fill in fills if fill.mg_per_day is not None]):
-        return f"{number(sum(known), digits=2)}\u00a0mg{per}"  # earlier releases gave only this, for buprenorphine
-    is_mixture = len(totals) > 1 or any("/" in fill.drug or fill.is_compound for fill in fills)
-    parts = [
-        f"{within(readable(ingredient)) if is_mixture else ''} {number(total, digits=3 if total < 1 else 2)}\u00a0{unit}".lstrip()
-        for (ingredient, unit), total in totals.items()
-    ]
-    is_rate = any(unit.endswith("/h") for _, unit in totals)
-    return joined(parts) + ("" if is_rate or not parts else per)
+        for ingredient_dose in fill.daily_doses or ():
+            totals[ingredient_dose.ingredient, ingredient_dose.unit] += ingredient_dose.amount
+    return totals
 
 
 def earliness(fill: Fill) -> str:
-    """Write 2 days early, 9 saved up. The second number is left out if it adds nothing."""
-    early, saved = fill.days_early or 0, fill.days_saved or 0
+    """Describe an early refill, such as "2 days early, 9 saved up".
+
+    The second number is the surplus from all early refills so far. It is omitted if it adds nothing.
+    """
+    early = fill.days_early or 0
+    saved = fill.days_saved or 0
     if not early:
         return f"{count(saved, 'day')} saved up" if saved else ""
     return f"{count(early, 'day')} early" + (f", {saved}\u00a0saved up" if saved > early else "")
 
 
 def twice(fill: Fill) -> str:
-    """Write that a fill may be reported twice, if that is so."""
+    """Return a remark if the fill may be a duplicate of another one (``same_as``), and otherwise an empty string."""
     if "possible_duplicate" not in fill.marks:
         return ""
     text = "may be reported twice" + (f" (see fill\u00a0{fill.same_as})" if fill.same_as else "")
@@ -134,7 +158,7 @@ def twice(fill: Fill) -> str:
 
 
 def dose(fill: Fill) -> str:
-    """Write the cell under "MME a day"."""
+    """Return the text of the fill's cell in the column "MME a day"."""
     if fill.mg_per_day is not None or is_treatment(fill):
         return "no MME"
     if has_unknown_mme(fill):
@@ -143,35 +167,41 @@ def dose(fill: Fill) -> str:
 
 
 def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
-    """Yield what is special about a fill."""
+    """Yield the remarks for the fill's row in the table."""
     today = report.made_on
     if fill.is_unknown:
         yield "unknown ingredient" if fill.is_compound else "unknown drug"
-    yield from filter(None, (kind(fill), _dose_without_mme(fill), twice(fill), earliness(fill)))
+    yield from filter(None, (kind(fill), _describe_non_mme_dose(fill), twice(fill), earliness(fill)))
     if fill.sold_on and fill.sold_on != fill.filled_on:
         yield f"sold {long(fill.sold_on, today)}"
     if fill.starts_on not in (fill.filled_on, fill.sold_on):
         yield f"from {long(fill.starts_on, today)}"
     if fill.filled_on < report.period.from_on:
         yield "filled before the period"
-    # "Exempt" is about the clinic's duty to report. Beside its methadone it would read as a word on the drug.
-    said = (
-        "possible_duplicate",
-        "repeat",
-        "superseded",
-        *(("treatment_program", "exempt") if is_treatment(fill) else ()),
-    )
-    if report.is_patients_copy:
-        said += _ABOUT_REPORTING
-    yield from (_MARKS.get(mark, mark) for mark in fill.marks if mark not in said)
+    yield from _describe_flags(fill, report)
     if fill.partial_fill:
         yield "partial fill"
 
 
-def _dose_without_mme(fill: Fill) -> str:
-    """Write the daily dose of a fill, unless its MME stands for it."""
-    taken = "" if fill.mme_per_day and fill.mg_per_day is None else daily_dose([fill])
-    taken = f"at least {taken}" if taken and is_doubted(fill) else taken
+def _describe_flags(fill: Fill, report: HistoryReport) -> Iterator[str]:
+    """Yield a text for each flag that no other remark covers."""
+    omitted_flags: tuple[str, ...] = ("possible_duplicate", "repeat", "superseded")
     if is_treatment(fill):
-        return ", ".join(filter(None, (taken, "from an opioid treatment program")))
-    return taken if fill.mg_per_day is None else f"opioid, {taken}"
+        # "Exempt" is about the clinic's duty to report. Next to methadone, it would seem to describe the drug.
+        omitted_flags += ("treatment_program", "exempt")
+    if report.is_patients_copy:
+        omitted_flags += _REPORTING_FLAGS
+    for flag in fill.marks:
+        if flag not in omitted_flags:
+            yield _FLAG_TEXTS.get(flag, flag)
+
+
+def _describe_non_mme_dose(fill: Fill) -> str:
+    """Write the daily dose of a fill, unless its MME stands for it."""
+    has_only_mme = fill.mme_per_day and fill.mg_per_day is None
+    dose_text = "" if has_only_mme else daily_dose([fill])
+    if dose_text and is_doubted(fill):
+        dose_text = f"at least {dose_text}"
+    if is_treatment(fill):
+        return ", ".join(filter(None, (dose_text, "from an opioid treatment program")))
+    return dose_text if fill.mg_per_day is None else f"opioid, {dose_text}"

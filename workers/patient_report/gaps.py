@@ -1,4 +1,8 @@
-"""Name what a report lacks. Every form of the report says this before anything else."""
+"""Describe what a patient report may be missing. Every format of the report shows this first.
+
+A *caution* is a data quality warning. A *similar person* is a patient whose records may belong to the same person, but
+are not in the report. ``complete_to`` is the time up to which the report includes all received records.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from messages.history_report import Caution, HistoryReport, ListedPerson, Pharma
 from workers.patient_report.wording import inline
 
 _LATE_DAYS: Final = 3
-"""A pharmacy that has not reported for so many days is named. A closed weekend is two."""
+"""A pharmacy is named once this many days are unreported. A closed weekend accounts for two."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,12 +23,15 @@ class LatePharmacy:
 
     pharmacy: Pharmacy
     days: int
+    """The number of unreported days before the day of the report."""
 
 
 def late_pharmacies(report: HistoryReport) -> Iterator[LatePharmacy]:
     """Yield the pharmacies that have not reported the last days of the period."""
     for pharmacy in report.pharmacies:
-        last_reported_on = pharmacy.resumed_to or pharmacy.reported_to  # Skipped days have their own caution.
+        # ``reported_to`` ends the days that were reported without a gap. After a gap, which has its own warning,
+        # ``resumed_to`` is the latest reported day.
+        last_reported_on = pharmacy.resumed_to or pharmacy.reported_to
         if last_reported_on is not None and last_reported_on < report.period.to_on:
             days = (report.made_on - last_reported_on).days - 1
             if days >= _LATE_DAYS:
@@ -32,7 +39,7 @@ def late_pharmacies(report: HistoryReport) -> Iterator[LatePharmacy]:
 
 
 def similar_to(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Sequence[Similar | ListedPerson]:
-    """Return who may be the same patient. Beside a report without fills they are ``listed`` in the answer."""
+    """Return the people who may be the same patient. A report without fills has no patient, so its reply lists them."""
     return (report.patient.similar or ()) if report.patient else listed
 
 
@@ -43,14 +50,15 @@ def is_weak(person: Similar | ListedPerson) -> bool:
 
 def included(report: HistoryReport) -> str:
     """Say up to when the report is complete. Only the caution ``records_pending`` says that this is too long ago."""
-    at = report.complete_to
-    return f"This report has the records received up to {inline(at.date())} at\u00a0{at:%H:%M}."
+    complete_to = report.complete_to
+    return f"This report has the records received up to {inline(complete_to.date())} at\u00a0{complete_to:%H:%M}."
 
 
 def cautions_of(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> list[Caution]:
-    """Return the cautions of a report, and those that its other fields imply.
+    """Return the report's warnings, and those that its other fields imply.
 
-    Reports of version 0.1.0 have no cautions, and took an unknown drug for a harmless one.
+    ``listed`` are the similar persons that the reply names next to the report. Reports of version 0.1.0 have no
+    warnings, and treated an unknown drug as harmless.
     """
     implied = {}
     if report.thresholds is not None and report.assessments is None:
@@ -61,21 +69,27 @@ def cautions_of(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> l
         implied["similar_persons"] = "Fills of a similar person are not in this report."
     if _is_of_first_release(report) and report.complete_to < report.made_at:
         implied["records_pending"] = "The newest records are not in this report yet. Ask again in a few minutes."
-    given = {one.code for one in report.cautions}
-    return [*report.cautions, *(Caution(code=code, text=text) for code, text in implied.items() if code not in given)]
+    existing_codes = {caution.code for caution in report.cautions}
+    return [
+        *report.cautions,
+        *(Caution(code=code, text=text) for code, text in implied.items() if code not in existing_codes),
+    ]
 
 
 def _is_of_first_release(report: HistoryReport) -> bool:
-    """Tell a report of version 0.1.0. Later ones have assessments, or for other readers at least an empty list of cautions."""
+    """Return whether version 0.1.0 made the report. Later reports have assessments, or at least an empty list of cautions."""
     return report.assessments is None and (report.thresholds is not None or "cautions" not in report.model_fields_set)
 
 
 def notices_of(report: HistoryReport) -> list[str]:
-    """Return the standing texts of a report. For older clients they repeat the cautions, which are left out here."""
-    said = {one.text for one in report.cautions}
-    return [text for text in report.notices if text not in said]
+    """Return the report's standard notices, without the warnings that they repeat for older clients."""
+    caution_texts = {caution.text for caution in report.cautions}
+    return [text for text in report.notices if text not in caution_texts]
 
 
 def has_mme(report: HistoryReport) -> bool:
-    """Return whether the report gives daily amounts. Some readers get none (rule 98), and animals have none."""
+    """Return whether the report shows morphine milligram equivalents (MME).
+
+    It does not for some roles (rule 98) or for animals.
+    """
     return report.thresholds is not None and (report.patient is None or report.patient.animal_name is None)

@@ -1,8 +1,12 @@
-"""Render the pages. Each is one file without scripts, fonts or addresses, so it also works from a disk."""
+"""Render a patient report, or the result of a search without one, as HTML or plain text.
+
+Each page is a single file without scripts, fonts or external URLs, so it also works from a disk. In the templates,
+``r`` is the report, ``v`` its view model, ``a`` the reply to the search and ``c`` the search criteria.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Final
 
@@ -18,25 +22,38 @@ from workers.patient_report import assessments, fills, gaps, wording
 from workers.patient_report.timeline import DAY, percent
 from workers.patient_report.view import view
 
-_FILTERS: Final = (
-    "short",
-    "inline",
-    "brief",
-    "long",
-    "number",
-    "within",
-    "sex",
-    "readable",
-    "phone",
-    "zip_code",
-    "css_text",
-    "breakable",
-    "full_name",
-    "patient_name",
-    "comparison",
-    "among_listed",
-)
-_FILL_FILTERS: Final = ("has_days", "has_end", "is_treatment", "is_doubted", "kind", "daily_dose", "earliness", "twice")
+_FILTERS: Final[dict[str, Callable[..., object]]] = {
+    "short": wording.short,
+    "inline": wording.inline,
+    "brief": wording.brief,
+    "long": wording.long,
+    "number": wording.number,
+    "within": wording.within,
+    "sex": wording.sex,
+    "readable": wording.readable,
+    "phone": wording.phone,
+    "zip_code": wording.zip_code,
+    "css_text": wording.css_text,
+    "breakable": wording.breakable,
+    "full_name": wording.full_name,
+    "patient_name": wording.patient_name,
+    "comparison": wording.comparison,
+    "among_listed": wording.among_listed,
+    "drug": fills.drug_name,
+    "amount": fills.amount,
+    "dose": fills.dose,
+    "has_days": fills.has_days,
+    "has_end": fills.has_end,
+    "is_treatment": fills.is_treatment,
+    "is_doubted": fills.is_doubted,
+    "kind": fills.kind,
+    "daily_dose": fills.daily_dose,
+    "earliness": fills.earliness,
+    "twice": fills.twice,
+    "percent": percent,
+    "role_title": role_title,
+}
+"""The template filters, by the names that the templates use."""
 
 _TITLES: Final = {"choose": "Which patient is it?", "no-data": "Nobody found"}
 
@@ -44,20 +61,17 @@ _TITLES: Final = {"choose": "Which patient is it?", "no-data": "Nobody found"}
 @cache
 def environment() -> Environment:
     """Return the templates of the report, with their filters."""
-    made = Environment(
+    jinja = Environment(
         loader=PackageLoader("workers.patient_report"),
         autoescape=True,
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    made.filters |= {name: getattr(wording, name) for name in _FILTERS}
-    made.filters |= {"drug": fills.drug_name, "amount": fills.amount, "dose": fills.dose, "percent": percent}
-    made.filters |= {name: getattr(fills, name) for name in _FILL_FILTERS}
-    made.filters["role_title"] = role_title
-    made.tests["weak"] = gaps.is_weak
-    made.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
-    made.globals |= {
+    jinja.filters |= _FILTERS
+    jinja.tests["weak"] = gaps.is_weak
+    jinja.globals |= {"not_reached": assessments.not_reached, "cannot_tell": assessments.cannot_tell}
+    jinja.globals |= {
         "notices_of": gaps.notices_of,
         "included": gaps.included,
         "span": wording.span,
@@ -66,7 +80,7 @@ def environment() -> Environment:
         "theme": theme,
         "differences": differences,
     }
-    return made
+    return jinja
 
 
 @cache
@@ -81,7 +95,7 @@ def report_page(
     *,
     programme_name: str = PROGRAMME_NAME,
 ) -> str:
-    """Return the report as an HTML page. ``listed`` and ``animal`` are what its answer says beside it."""
+    """Return the report as an HTML page. ``listed`` (similar patients) and ``animal`` come from the reply that carried it."""
     template = environment().get_template("report.html")
     return template.render(v=view(report, listed), r=report, animal=animal, programme_name=programme_name)
 
@@ -98,19 +112,22 @@ def answer_page(
 
 
 def differences(one: ListedPerson, criteria: Criteria) -> str:
-    """Say what is another one than the user asked for: first name and birth date."""
-    names = {"first_name": "first name", "last_name": "last name", "date_of_birth": "birth date"}
-    found = [
-        shown
-        for name, shown in names.items()
-        if letters_of(str(getattr(one, name))) != letters_of(str(getattr(criteria, name)))
-    ]
-    other = "middle name, sex or ZIP code" if one.animal_name is None else "animal or owner"
-    return joined(found or (() if one.likeness else one.differs) or [other])
+    """Name the details in which a candidate patient differs from the search, such as "first name and birth date"."""
+    labels = {"first_name": "first name", "last_name": "last name", "date_of_birth": "birth date"}
+    differing = []
+    for name, label in labels.items():
+        if letters_of(str(getattr(one, name))) != letters_of(str(getattr(criteria, name))):
+            differing.append(label)
+    if differing:
+        return joined(differing)
+    # With a ``likeness``, ``differs`` compares the candidate with another candidate instead of with the search.
+    if one.differs and not one.likeness:
+        return joined(one.differs)
+    return joined(["middle name, sex or ZIP code" if one.animal_name is None else "animal or owner"])
 
 
 def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
-    """Return the top of the page as text: the patient, what is active, and what to look at."""
+    """Return the top of the report as plain text: the patient, the active prescriptions and the warnings."""
     template = _plain_environment().get_template("summary.jinja")
     text = template.render(v=view(report, listed), r=report, animal=animal, markup="markup.txt")
     return text.replace("\u00a0", " ").strip()

@@ -1,4 +1,9 @@
-"""Compare the persons of a proposal fact by fact, for the portal and for `pmp patients show` (rule 117)."""
+"""Compare patients attribute by attribute, for the portal and for ``pmp patients show`` (rule 117).
+
+A *proposal* asks an administrator whether two patients are one person, or whether one patient's records mix two people.
+Its ``evidence`` is a list of short texts from the matching algorithm, such as "same phone" or "similar street". A
+person's ``identities`` are the spellings of the name in the records.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +17,15 @@ Verdict = Literal["same", "similar", "different", "unknown"]
 
 
 class Compared(NamedTuple):
-    """A fact, with a text for each person. It is empty if the records lack the fact. Without a verdict, it only informs."""
+    """One row of the comparison: an attribute, with a text for each person. A text is empty if the records lack it."""
 
     name: str
     texts: Sequence[str]
     verdict: Verdict | None = None
+    """The result of the comparison. None for a row that is only informative."""
 
 
-_FACTS: Final[Mapping[str, Callable[[ProposedPerson], Iterable[str]]]] = {
+_ATTRIBUTES: Final[Mapping[str, Callable[[ProposedPerson], Iterable[str]]]] = {
     "last name": lambda person: [readable(person.last_name)],
     "first name": lambda person: [readable(person.first_name)],
     "middle name": lambda person: [readable(person.middle_name)],
@@ -35,39 +41,46 @@ _FACTS: Final[Mapping[str, Callable[[ProposedPerson], Iterable[str]]]] = {
 
 
 def side_by_side(proposal: Proposal) -> list[Compared]:
-    """Return each fact as the newest records have it, and whether it agrees."""
-    rows, persons = [], proposal.persons
-    for name, fact in _FACTS.items():
-        values = [[value for value in fact(person) if value] for person in persons]
-        rows.append(Compared(name, [", ".join(own) for own in values], _verdict(name, values, proposal.evidence)))
-    if verdict := _of_identity_numbers(proposal.evidence):
+    """Return a row for each attribute, with the values of the newest records and whether they agree."""
+    persons = proposal.persons
+    rows = []
+    for name, read_values in _ATTRIBUTES.items():
+        values = [list(filter(None, read_values(person))) for person in persons]
+        texts = [", ".join(person_values) for person_values in values]
+        rows.append(Compared(name, texts, _compare_values(name, values, proposal.evidence)))
+    if verdict := _compare_identity_numbers(proposal.evidence):
         rows.append(Compared("identity number", ["not shown"] * len(persons), verdict))
-    if any(other_names := [_other_names(person) for person in persons]):
+    other_names = [_list_other_names(person) for person in persons]
+    if any(other_names):
         rows.append(Compared("also written", [names or "no other way" for names in other_names]))
-    return [*rows, Compared("fills", [_fills(person) for person in persons])]
+    rows.append(Compared("fills", [_describe_fills(person) for person in persons]))
+    return rows
 
 
-def _verdict(name: str, values: Sequence[Sequence[str]], evidence: Collection[str]) -> Verdict:
-    """Return how similar a fact is. It is the same only if everybody has it."""
-    known = [{value.casefold() for value in own} for own in values if own]
-    if all(own == known[0] for own in known):
-        return "same" if len(known) == len(values) > 1 else "unknown"
-    # The evidence is about all records: it takes St for Street, and knows an earlier address.
-    is_close = f"same {name}" in evidence or f"similar {name}" in evidence or set.intersection(*known)
+def _compare_values(name: str, values: Sequence[Sequence[str]], evidence: Collection[str]) -> Verdict:
+    """Compare an attribute, given each person's values. It counts as the same only if every person has it."""
+    value_sets = [{value.casefold() for value in person_values} for person_values in values if person_values]
+    if all(person_values == value_sets[0] for person_values in value_sets):
+        return "same" if len(value_sets) == len(values) > 1 else "unknown"
+    # The evidence is about all records: it equates St with Street, and includes earlier addresses.
+    is_close = f"same {name}" in evidence or f"similar {name}" in evidence or set.intersection(*value_sets)
     return "similar" if is_close else "different"
 
 
-def _of_identity_numbers(evidence: Collection[str]) -> Verdict | None:
-    """Return what the workers found. The numbers themselves are in no answer."""
+def _compare_identity_numbers(evidence: Collection[str]) -> Verdict | None:
+    """Return the comparison result from the evidence. The numbers themselves never leave the back end."""
     verdicts: tuple[Verdict, ...] = ("different", "similar", "same")
-    return next((word for word in verdicts for fact in evidence if fact.startswith(f"{word} identity number")), None)
+    for verdict in verdicts:
+        if any(text.startswith(f"{verdict} identity number") for text in evidence):
+            return verdict
+    return None
 
 
-def _other_names(person: ProposedPerson) -> str:
-    names = [readable(f"{form.first_name} {form.last_name}") for form in person.identities]
+def _list_other_names(person: ProposedPerson) -> str:
+    names = [readable(f"{identity.first_name} {identity.last_name}") for identity in person.identities]
     newest = readable(f"{person.first_name} {person.last_name}")
     return ", ".join(name for name in dict.fromkeys(names) if name.casefold() != newest.casefold())
 
 
-def _fills(person: ProposedPerson) -> str:
-    return f"{person.fills}, the last on {inline(max(form.last_fill_on for form in person.identities))}"
+def _describe_fills(person: ProposedPerson) -> str:
+    return f"{person.fills}, the last on {inline(max(identity.last_fill_on for identity in person.identities))}"

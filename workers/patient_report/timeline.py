@@ -1,4 +1,9 @@
-"""Compute the timeline of a report: one lane for each drug, and the daily amount of opioids."""
+"""Lay out the timeline chart of a patient report: one lane for each drug, and a step chart of the daily opioid dose.
+
+A *fill* is a dispensed prescription. It is drawn as a bar from ``starts_on`` to ``ends_on``, labeled with its number in
+the report (``no``). Opioid doses are in morphine milligram equivalents (MME). Horizontal positions are percentages of
+the chart's width, and vertical ones are pixels.
+"""
 
 from __future__ import annotations
 
@@ -16,19 +21,31 @@ from workers.patient_report.repeats import counted, repeats_in
 DAY: Final = timedelta(days=1)
 CLASSES: Final[tuple[Class, ...]] = get_args(Class)
 _CLASS_NAMES: Final[dict[Class, str]] = {
-    "opioid": "Opioids", "benzodiazepine": "Benzodiazepines", "stimulant": "Stimulants", "other": "Others",
-}  # fmt: skip
+    "opioid": "Opioids",
+    "benzodiazepine": "Benzodiazepines",
+    "stimulant": "Stimulants",
+    "other": "Others",
+}
 _DRUGS_MAX: Final = 9
-"""More drugs than this share a lane for each class."""
+"""With more drugs than this, there is one lane for each drug class."""
 _ROWS_MAX: Final = 3
 """A lane with more supplies at once has thin bars without numbers."""
+
+
+_ROW_HEIGHT: Final = 22
+_THIN_ROW_HEIGHT: Final = 8
+_BAR_LABEL_Y: Final = 17
+_YEAR_LABEL_Y: Final = 13
+_MONTH_LABEL_Y: Final = 31
 
 
 class Scale:
     """Days as percentages of the chart's width, so that a chart fits any screen without a script."""
 
     def __init__(self, first: date, last: date) -> None:
-        self.first, self.last, self.days = first, last, (last - first).days + 1
+        self.first = first
+        self.last = last
+        self.days = (last - first).days + 1
 
     def x(self, day: date) -> str:
         """Return where a day begins."""
@@ -44,7 +61,8 @@ class Scale:
 
     def share(self, first: date, last: date) -> float:
         """Return the width as a number."""
-        begin, end = max(0, (first - self.first).days), min(self.days, (last - self.first).days + 1)
+        begin = max(0, (first - self.first).days)
+        end = min(self.days, (last - self.first).days + 1)
         return max(0, end - begin) / self.days * 100
 
     def middle(self, first: date, last: date) -> float:
@@ -62,23 +80,27 @@ class Scale:
 
     def headings(self, today: date) -> list[Label]:
         """Return "today", the years, and below them the months."""
-        now = [Label("today", self.at(today + DAY), "end", 13).inside()] if today <= self.last else []
-        first, *later = self.years(self.last)
-        years = [*later, first]
-        months = [Label(f"{day:%b}", self.at(day), "start", 31) for day in self.months()]
+        top_line = []
+        if today <= self.last:
+            top_line.append(Label("today", self.at(today + DAY), "end", _YEAR_LABEL_Y).inside())
+        # Earlier labels win if space is short, so the partial first year and month come last.
+        first_day, *new_years_days = self.years(self.last)
+        for day in (*new_years_days, first_day):
+            top_line.append(Label(str(day.year), self.at(day), "start", _YEAR_LABEL_Y))
+        months = [Label(f"{day:%b}", self.at(day), "start", _MONTH_LABEL_Y) for day in self.months()]
         if self.first.day != 1:
-            months.append(Label(f"{self.first:%b} {self.first.day}", 0, "start", 31))
-        return spaced([*now, *(Label(str(day.year), self.at(day), "start", 13) for day in years)]) + spaced(months)
+            months.append(Label(f"{self.first:%b} {self.first.day}", 0, "start", _MONTH_LABEL_Y))
+        return spaced(top_line) + spaced(months)
 
 
 def percent(value: float) -> str:
-    """Write a share of the chart's width."""
+    """Format a percentage without trailing zeros."""
     return f"{value:.2f}".rstrip("0").rstrip(".") + "%"
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """Some days in a row."""
+    """A range of consecutive days, including both ends."""
 
     first: date
     last: date
@@ -108,18 +130,24 @@ class Lane:
     name: str
     drug_class: Class
     fills: list[tuple[Fill, int]] = field(default_factory=list)
+    """Each fill with the index of its row."""
     rows: list[date] = field(default_factory=list)
+    """For each row, the day on which its last supply ends."""
     bars: tuple[Bar, ...] = ()
 
     def add(self, fill: Fill) -> None:
         """Put a fill into the first free row."""
-        row = next((place for place, until in enumerate(self.rows) if until < fill.starts_on), len(self.rows))
-        self.rows[row : row + 1] = [fill.ends_on]
+        free_rows = (index for index, last_day in enumerate(self.rows) if last_day < fill.starts_on)
+        row = next(free_rows, len(self.rows))
+        if row == len(self.rows):
+            self.rows.append(fill.ends_on)
+        else:
+            self.rows[row] = fill.ends_on
         self.fills.append((fill, row))
 
     @property
     def kind(self) -> str:
-        """Return what the names of the drugs do not tell."""
+        """Return the lane's subtitle, which gives the type of drug if the name does not make it obvious."""
         fills = [fill for fill, _ in self.fills]
         if all(fill.is_unknown for fill in fills):
             return "not assessed"
@@ -132,7 +160,7 @@ class Lane:
     @property
     def step(self) -> int:
         """Return the height of a row."""
-        return 22 if len(self.rows) <= _ROWS_MAX else 8
+        return _ROW_HEIGHT if len(self.rows) <= _ROWS_MAX else _THIN_ROW_HEIGHT
 
     @property
     def until(self) -> date:
@@ -150,22 +178,25 @@ def both_at_once(fills: Sequence[Fill], today: date) -> list[Run]:
     days: dict[str, set[date]] = {"opioid": set(), "benzodiazepine": set()}
     for fill in fills:
         if fill.drug_class in days and not is_superseded(fill):
-            days[fill.drug_class].update(_days(fill.starts_on, min(fill.ends_on, today)))
+            days[fill.drug_class].update(_list_days(fill.starts_on, min(fill.ends_on, today)))
     runs: list[Run] = []
     for day in sorted(days["opioid"] & days["benzodiazepine"]):
-        runs[-1:] = [Run(runs[-1].first, day)] if runs and runs[-1].last == day - DAY else [*runs[-1:], Run(day, day)]
+        if runs and runs[-1].last == day - DAY:
+            runs[-1] = Run(runs[-1].first, day)
+        else:
+            runs.append(Run(day, day))
     return runs
 
 
 def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
     """Return the daily amount of opioids as stretches of equal height."""
-    in_use: dict[date, list[Fill]] = {day: [] for day in _days(scale.first, scale.last)}
+    fills_by_day: dict[date, list[Fill]] = {day: [] for day in _list_days(scale.first, scale.last)}
     for fill in fills:
         if fill.drug_class == "opioid" or fill.is_unknown:
-            for day in _days(max(fill.starts_on, scale.first), min(may_end_on(fill), scale.last)):
-                in_use[day].append(fill)
+            for day in _list_days(max(fill.starts_on, scale.first), min(may_end_on(fill), scale.last)):
+                fills_by_day[day].append(fill)
     repeats = repeats_in(fills)
-    levels = {day: _level(counted(used, repeats)) for day, used in in_use.items()}
+    levels = {day: _sum_daily_mme(counted(day_fills, repeats)) for day, day_fills in fills_by_day.items()}
     steps = []
     for (mme, is_unknown), stretch in groupby(levels, levels.__getitem__):
         days = list(stretch)
@@ -173,20 +204,20 @@ def daily_steps(fills: Sequence[Fill], scale: Scale) -> list[Step]:
     return steps
 
 
-def _level(fills: Sequence[Fill]) -> tuple[float, bool]:
+def _sum_daily_mme(fills: Sequence[Fill]) -> tuple[float, bool]:
     """Return the MME of a day with these fills, and whether it may be more."""
     return round(sum(fill.mme_per_day or 0.0 for fill in fills), 1), any(map(has_unknown_mme, fills))
 
 
 def lanes_of(fills: Sequence[Fill], scale: Scale) -> list[Lane]:
     """Return the lanes: opioids first, and in each class the drug whose supply ends last."""
-    by_class = len({fill.drug for fill in fills}) > _DRUGS_MAX
+    is_grouped_by_class = len({fill.drug for fill in fills}) > _DRUGS_MAX
     lanes: dict[str, Lane] = {}
     for fill in sorted(fills, key=lambda fill: fill.starts_on):
-        name = _class_name(fill) if by_class else fill.drug
+        name = _class_name(fill) if is_grouped_by_class else fill.drug
         lanes.setdefault(name, Lane(name, fill.drug_class)).add(fill)
     for lane in lanes.values():
-        lane.bars = tuple(_bars(lane, scale))
+        lane.bars = tuple(_lay_out_bars(lane, scale))
     return sorted(lanes.values(), key=lambda lane: (CLASSES.index(lane.drug_class), -lane.until.toordinal()))
 
 
@@ -196,26 +227,42 @@ def _class_name(fill: Fill) -> str:
     return _CLASS_NAMES[fill.drug_class]
 
 
-def _bars(lane: Lane, scale: Scale) -> Iterator[Bar]:
-    """Yield the bars within the chart. A number takes the place in which the most screens can show it."""
+def _lay_out_bars(lane: Lane, scale: Scale) -> Iterator[Bar]:
+    """Yield the lane's bars that lie within the chart."""
+    has_labels = len(lane.rows) <= _ROWS_MAX
     for row in range(len(lane.rows)):
-        fills = [fill for fill, at in lane.fills if at == row and scale.share(fill.starts_on, fill.ends_on)]
-        for place, fill in enumerate(fills):
-            left, right = scale.at(fill.starts_on), scale.at(fill.ends_on + DAY)
-            after = scale.at(fills[place + 1].starts_on) if place + 1 < len(fills) else 100
-            text, y = f"{fill.no}{'' if has_end(fill) else '?'}", row * lane.step + 17
-            # Only the last number may stand before its bar, and it leaves half of the gap to the number before.
-            before = (scale.at(fills[place - 1].ends_on + DAY) + left) / 2 if place else 0
-            places = (
-                Label(text, (left + right) / 2, "middle", y).between(left, right),
-                Label(text, right, "start", y).between(
-                    right, (right + after) / 2 if place + 2 == len(fills) else after
-                ),
-                Label(text, left, "end", y).between(before, left) if place + 1 == len(fills) else None,
-            )
-            best = min(filter(None, places), key=lambda one: one.needs, default=None)
-            yield Bar(fill, row, best if len(lane.rows) <= _ROWS_MAX else None)
+        fills = [fill for fill, fill_row in lane.fills if fill_row == row and scale.share(fill.starts_on, fill.ends_on)]
+        label_y = row * lane.step + _BAR_LABEL_Y
+        for index, fill in enumerate(fills):
+            label = _place_bar_label(fills, index, scale, label_y) if has_labels else None
+            yield Bar(fill, row, label)
 
 
-def _days(first: date, last: date) -> list[date]:
+def _place_bar_label(row_fills: Sequence[Fill], index: int, scale: Scale, y: int) -> Label | None:
+    """Put a fill's number inside, after or before its bar, wherever it fits on the narrowest screen.
+
+    Only the last bar of a row may have its number before it. It shares that gap equally with the previous bar's number.
+    ``Label.between`` returns None if the text never fits, and otherwise sets ``needs`` to the chart width that it takes.
+    """
+    fill = row_fills[index]
+    is_last = index == len(row_fills) - 1
+    is_next_to_last = index == len(row_fills) - 2
+    text = str(fill.no) if has_end(fill) else f"{fill.no}?"
+    left = scale.at(fill.starts_on)
+    right = scale.at(fill.ends_on + DAY)
+
+    right_limit = 100 if is_last else scale.at(row_fills[index + 1].starts_on)
+    if is_next_to_last:
+        right_limit = (right + right_limit) / 2
+    candidates = [
+        Label(text, (left + right) / 2, "middle", y).between(left, right),
+        Label(text, right, "start", y).between(right, right_limit),
+    ]
+    if is_last:
+        left_limit = (scale.at(row_fills[index - 1].ends_on + DAY) + left) / 2 if index else 0
+        candidates.append(Label(text, left, "end", y).between(left_limit, left))
+    return min(filter(None, candidates), key=lambda label: label.needs, default=None)
+
+
+def _list_days(first: date, last: date) -> list[date]:
     return [first + DAY * number for number in range((last - first).days + 1)]

@@ -1,4 +1,10 @@
-"""Turn a report into what its page shows. Nothing here judges the patient: the report has its own assessments."""
+"""Build the view model of a patient report. It makes no clinical judgment, because the report has its own assessments.
+
+A *fill* is a dispensed prescription, which the patient takes from ``starts_on`` to ``ends_on``. An early refill starts
+when the previous supply ends, so it may start in the future. An *indicator* is a run of days on which a risk threshold
+(``rule``) was reached, such as the daily dose in morphine milligram equivalents (MME). A *caution* is a data quality
+warning. Fills, prescribers and pharmacies refer to each other by their numbers in the report (``no``).
+"""
 
 from __future__ import annotations
 
@@ -49,12 +55,19 @@ from workers.patient_report.timeline import (
 )
 from workers.patient_report.wording import number
 
-_OPEN: Final = "End unknown"
+_END_UNKNOWN: Final = "End unknown"
+
+
+_MME_ZERO_Y: Final = 89
+_MME_HEIGHT: Final = 66
+"""The baseline and the height of the MME chart, in pixels."""
+_FUTURE_DAYS_MAX: Final = 31
+"""How far the timeline extends past the report's period to show active supplies."""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One fill in the table, with the people it belongs to and its note."""
+    """One row of the table: a fill with its prescriber, its pharmacy and its remarks."""
 
     fill: Fill
     prescriber: Prescriber
@@ -109,21 +122,24 @@ class CautionProduct:
 
 @dataclass(frozen=True, slots=True)
 class Active:
-    """One drug that the patient has today: each of its fills, with the day on which it and its refills end."""
+    """One product that the patient is taking today."""
 
     rows: Sequence[tuple[Row, date]]
+    """Each current fill, with the day on which it and its consecutive refills end."""
     refills: Sequence[Row]
+    """The early refills that have not started yet and that extend these fills."""
     uncounted: Collection[int] = ()
-    """The numbers of the fills that may only repeat another one."""
+    """The numbers of the fills that do not count toward the dose, because they may be duplicates."""
 
     @property
     def fill(self) -> Fill:
         """Return a fill that stands for all."""
-        return self.rows[0][0].fill
+        first_row, _ = self.rows[0]
+        return first_row.fill
 
     @property
     def until(self) -> date:
-        """Return the last day of all."""
+        """Return the day on which the last supply ends."""
         return max(until for _, until in self.rows)
 
     @property
@@ -152,20 +168,27 @@ class Active:
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """All that the template places. ``is_clinical`` is false if the report has no daily amounts."""
+    """Everything that the report's templates display."""
 
     report: HistoryReport
     today: date
     rows: Sequence[Row]
     is_clinical: bool
+    """Whether the report shows MME. It does not for some roles or for animals."""
     findings: Sequence[Finding]
     late: Sequence[LatePharmacy]
+    """The pharmacies that are behind with their submissions."""
     scale: Scale
+    """Converts dates to positions on the timeline."""
     steps: Sequence[Step]
+    """The daily MME, as runs of days with the same value."""
     both: Sequence[Run]
+    """The runs of days with both an opioid and a benzodiazepine."""
     lanes: Sequence[Lane]
+    """The timeline's lanes, one for each drug or drug class."""
     cautions: Sequence[Caution] = ()
     similar: Sequence[Similar | ListedPerson] = ()
+    """Patients who may be the same person, but whose fills are not in the report."""
 
     @property
     def is_current(self) -> bool:
@@ -175,48 +198,56 @@ class View:
     @property
     def lacks_fills(self) -> bool:
         """Return whether there may be fills that the report does not show."""
-        is_missing = any(not one.fills and one.code != "animal" for one in self.cautions)
+        # A warning that names no fills is about absent records, except the one that says that the patient is an animal.
+        is_missing = any(not caution.fills and caution.code != "animal" for caution in self.cautions)
         return is_missing or bool(self.late) or self.report.assessments is None
 
     @property
     def knows_today(self) -> bool:
-        """Return whether today's MME is more than a lower bound."""
+        """Return whether today's MME is exact, and not just a lower bound."""
         return bool(self.report.summary.mme_is_complete) and self.is_current and self.report.assessments is not None
 
     @property
     def active(self) -> list[Active]:
-        """Return the drugs that the patient has today, opioids first. A refill that waits makes a supply longer."""
-        waiting = sorted(
-            (row for row in self._drugs if row.fill.starts_on > self.today), key=lambda row: row.fill.starts_on
+        """Return the products that the patient is taking today, opioids first. Early refills extend a supply."""
+        future_rows = [row for row in self._drug_rows if row.fill.starts_on > self.today]
+        future_rows.sort(key=lambda row: row.fill.starts_on)
+        ordered_rows = sorted(
+            self._drug_rows, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)
         )
-        drugs: dict[tuple[object, ...], tuple[list[tuple[Row, date]], list[Row]]] = {}
-        for row in sorted(self._drugs, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)):
+        rows_by_product: dict[tuple[object, ...], list[tuple[Row, date]]] = defaultdict(list)
+        refills_by_product: dict[tuple[object, ...], list[Row]] = defaultdict(list)
+        for row in ordered_rows:
             if has_days(row.fill) and row.fill.starts_on <= self.today <= row.fill.ends_on:
-                rows, refills = drugs.setdefault(_product(row.fill), ([], []))
-                until = row.fill.ends_on
-                for refill in [*waiting]:
-                    if (_product(refill.fill), refill.fill.starts_on) == (_product(row.fill), until + DAY):
-                        until = refill.fill.ends_on
-                        waiting.remove(refill)
-                        refills.append(refill)
-                rows.append((row, until))
-        in_use = [row.fill for rows, _ in drugs.values() for row, _ in rows]
-        adding = counted(in_use, repeats_in(self.report.fills))
-        uncounted = {fill.no for fill in in_use} - {fill.no for fill in adding}
-        found = (Active(rows, refills, uncounted) for rows, refills in drugs.values())
-        return [drug for drug in found if drug.counted]
+                refills = _take_consecutive_refills(row.fill, future_rows)
+                last_row = refills[-1] if refills else row
+                product = _product_key(row.fill)
+                rows_by_product[product].append((row, last_row.fill.ends_on))
+                refills_by_product[product] += refills
+
+        current_fills = [row.fill for rows in rows_by_product.values() for row, _ in rows]
+        counted_fills = counted(current_fills, repeats_in(self.report.fills))
+        uncounted = {fill.no for fill in current_fills} - {fill.no for fill in counted_fills}
+        drugs = [Active(rows, refills_by_product[product], uncounted) for product, rows in rows_by_product.items()]
+        return [drug for drug in drugs if drug.counted]
 
     @property
     def following(self) -> list[Row]:
         """Return the fills that wait for a supply of another strength or product to end, the next one first."""
-        named = {row.fill.no for drug in self.active for row in drug.refills} | repeats_in(self.report.fills)
-        waiting = (row for row in self._drugs if row.fill.starts_on > self.today and row.fill.no not in named)
-        return sorted(waiting, key=lambda row: row.fill.starts_on)
+        excluded_numbers = {row.fill.no for drug in self.active for row in drug.refills} | repeats_in(self.report.fills)
+        future_rows = (
+            row for row in self._drug_rows if row.fill.starts_on > self.today and row.fill.no not in excluded_numbers
+        )
+        return sorted(future_rows, key=lambda row: row.fill.starts_on)
 
     @property
     def may_be_active(self) -> list[Row]:
         """Return the fills with an unknown or doubted days' supply that the patient may still use."""
-        return [row for row in self._drugs if self._part_of(row.fill) == _OPEN and may_end_on(row.fill) >= self.today]
+        return [
+            row
+            for row in self._drug_rows
+            if self._choose_section(row.fill) == _END_UNKNOWN and may_end_on(row.fill) >= self.today
+        ]
 
     @property
     def devices(self) -> list[int]:
@@ -224,7 +255,7 @@ class View:
         return [row.fill.no for row in self.rows if row.fill.is_device and self.is_active(row.fill)]
 
     @property
-    def _drugs(self) -> list[Row]:
+    def _drug_rows(self) -> list[Row]:
         return [row for row in self.rows if not row.fill.is_device]
 
     @property
@@ -254,28 +285,28 @@ class View:
 
     @property
     def unnamed_peak(self) -> float | None:
-        """Return the highest daily MME, unless an indicator has it. One that still lasts has the value of today."""
+        """Return the peak daily MME if no indicator shows it. An ongoing indicator shows today's value, not its peak."""
         peak = self.assessment("daily_mme")
-        named = [one.indicator.value for one in self.findings if one.indicator.rule == "daily_mme"]
-        return peak.highest if peak and named and peak.highest > max(named) else None
+        shown_values = [finding.indicator.value for finding in self.findings if finding.indicator.rule == "daily_mme"]
+        return peak.highest if peak and shown_values and peak.highest > max(shown_values) else None
 
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:
-        """Yield the parts of the table that have rows."""
-        parts: dict[str, list[Row]] = {"Active today": [], _OPEN: [], "Ended": []}
+        """Yield the title and the rows of each section of the table that is not empty."""
+        sections: dict[str, list[Row]] = {"Active today": [], _END_UNKNOWN: [], "Ended": []}
         for row in self.rows:
-            parts[self._part_of(row.fill)].append(row)
-        yield from ((title, rows) for title, rows in parts.items() if rows)
+            sections[self._choose_section(row.fill)].append(row)
+        yield from ((title, rows) for title, rows in sections.items() if rows)
 
-    def _part_of(self, fill: Fill) -> str:
+    def _choose_section(self, fill: Fill) -> str:
         if has_days(fill) and self.is_active(fill):
             return "Active today"
-        return "Ended" if has_end(fill) else _OPEN
+        return "Ended" if has_end(fill) else _END_UNKNOWN
 
     @property
     def last_supply_on(self) -> date | None:
         """Return when the last supply ended, if that is known."""
-        return last_end(row.fill for row in self._drugs if not (has_days(row.fill) and self.is_active(row.fill)))
+        return last_end(row.fill for row in self._drug_rows if not (has_days(row.fill) and self.is_active(row.fill)))
 
     @property
     def has_opioid(self) -> bool:
@@ -290,8 +321,8 @@ class View:
         return max(self.report.thresholds.daily_mme, *(step.mme for step in self.steps))
 
     def mme_y(self, mme: float) -> float:
-        """Return the place of an amount in its lane. Above the highest there is room for a label."""
-        return round(89 - mme / self.mme_top * 66, 1)
+        """Return the vertical position of an MME value. There is room for a label above the highest value."""
+        return round(_MME_ZERO_Y - mme / self.mme_top * _MME_HEIGHT, 1)
 
     @property
     def mme_labels(self) -> list[Label]:
@@ -300,25 +331,32 @@ class View:
         def label(step: Step, text: str) -> Label:
             return Label(text, self.scale.middle(step.first, step.last), y=self.mme_y(step.mme) - 6).inside()
 
-        peak = self.assessment("daily_mme")
-        tops = [step for step in self.steps if peak and step.mme and abs(step.mme - peak.highest) < 0.5]
-        highest = [label(tops[0], self.at_least("daily_mme") + number(peak.highest))] if peak and tops else []
-        return spaced([*highest, *(label(step, "?") for step in self.steps if step.is_unknown)])
+        labels = []
+        if assessment := self.assessment("daily_mme"):
+            # The steps are rounded, so they match the assessed peak only approximately.
+            peak_steps = [step for step in self.steps if step.mme and abs(step.mme - assessment.highest) < 0.5]
+            if peak_steps:
+                labels.append(label(peak_steps[0], self.at_least("daily_mme") + number(assessment.highest)))
+        labels += [label(step, "?") for step in self.steps if step.is_unknown]
+        return spaced(labels)
 
     def assessment(self, rule: str) -> Assessment | None:
         """Return what is known about an indicator."""
-        return next((one for one in self.report.assessments or () if one.rule == rule), None)
+        return next((assessment for assessment in self.report.assessments or () if assessment.rule == rule), None)
 
     def at_least(self, rule: str) -> str:
         """Return the words before a number of this indicator, if it is a lower bound."""
-        found = self.assessment(rule)
-        return "" if found and found.is_complete else "at least "
+        assessment = self.assessment(rule)
+        return "" if assessment and assessment.is_complete else "at least "
 
     @property
     def other_identities(self) -> list[tuple[Identity, list[int]]]:
-        """Return each other written form of the patient, with its fills."""
+        """Return each additional variant of the patient's name and address, with the numbers of its fills."""
         identities = self.report.patient.identities[1:] if self.report.patient else ()
-        return [(one, [row.fill.no for row in self.rows if row.fill.identity == one.no]) for one in identities]
+        return [
+            (identity, [row.fill.no for row in self.rows if row.fill.identity == identity.no])
+            for identity in identities
+        ]
 
     def is_active(self, fill: Fill) -> bool:
         """Return whether the patient still has some of this supply."""
@@ -326,12 +364,11 @@ class View:
 
     @property
     def is_calm(self) -> bool:
-        """Return whether nothing on the page asks for a look. Release 0.2.0 offered this; the page gives no all-clear."""
+        """Return whether nothing needs attention. It remains for callers of release 0.2.0; the page gives no all-clear."""
         active = self.active
-        is_mixed = any(one.fill.drug_class == "opioid" for one in active) and any(
-            one.fill.is_sedative for one in active
-        )
-        is_doubled = any(len(one.rows) > 1 for one in active)
+        has_opioid = any(drug.fill.drug_class == "opioid" for drug in active)
+        is_mixed = has_opioid and any(drug.fill.is_sedative for drug in active)
+        is_doubled = any(len(drug.rows) > 1 for drug in active)
         is_doubtful = self.cautions or self.late or self.may_be_active or self.report.facts
         return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
 
@@ -348,86 +385,103 @@ class View:
         return {finding.indicator.rule for finding in self.findings}
 
     def most(self, thresholds: Thresholds) -> tuple[int, int]:
-        """Return the most prescribers and the most pharmacies within the days of the threshold."""
-        window, most = thresholds.window_days * DAY, (0, 0)
+        """Return the highest numbers of prescribers and of pharmacies within any window of the threshold's length."""
+        window = thresholds.window_days * DAY
+        max_prescribers = 0
+        max_pharmacies = 0
         fills = [row.fill for row in self.rows]
-        for last in {fill.filled_on for fill in fills}:
-            among = [fill for fill in fills if last - window < fill.filled_on <= last]
-            counts = len({fill.prescriber for fill in among}), len({fill.pharmacy for fill in among})
-            most = max(most[0], counts[0]), max(most[1], counts[1])
-        return most
+        for last_day in {fill.filled_on for fill in fills}:
+            window_fills = [fill for fill in fills if last_day - window < fill.filled_on <= last_day]
+            max_prescribers = max(max_prescribers, len({fill.prescriber for fill in window_fills}))
+            max_pharmacies = max(max_pharmacies, len({fill.pharmacy for fill in window_fills}))
+        return max_prescribers, max_pharmacies
 
 
 def view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
-    """Return what the page shows. ``listed`` are the persons that the answer names beside the report."""
-    today, period = report.made_on, report.period
-    has_both = any(one.rule == "opioid_with_benzodiazepine" for one in report.indicators or ())
-    both = both_at_once(report.fills, today) if has_both else []
-    prescribers = {one.no: one for one in report.prescribers}
-    pharmacies = {one.no: one for one in report.pharmacies}
+    """Return the view model of a report. ``listed`` are the similar patients that the reply names next to the report."""
+    today = report.made_on
+    period = report.period
+    has_overlap = any(indicator.rule == "opioid_with_benzodiazepine" for indicator in report.indicators or ())
+    overlaps = both_at_once(report.fills, today) if has_overlap else []
+    prescribers = {prescriber.no: prescriber for prescriber in report.prescribers}
+    pharmacies = {pharmacy.no: pharmacy for pharmacy in report.pharmacies}
     rows = [
-        Row(
-            fill,
-            prescribers[fill.prescriber],
-            pharmacies[fill.pharmacy],
-            _note(fill, report, both),
-        )
+        Row(fill, prescribers[fill.prescriber], pharmacies[fill.pharmacy], _build_note(fill, report, overlaps))
         for fill in report.fills
     ]
-    drugs = [fill for fill in report.fills if not fill.is_device]
+    drugs = [fill for fill in report.fills if not fill.is_device]  # A device is a diabetes supply.
     active_until = [fill.ends_on for fill in drugs if fill.ends_on >= today and period.to_on >= today]
-    scale = Scale(period.from_on, min(max([period.to_on, *active_until]), period.to_on + 31 * DAY))
+    last_supply_day = max([period.to_on, *active_until])
+    scale = Scale(period.from_on, min(last_supply_day, period.to_on + _FUTURE_DAYS_MAX * DAY))
     return View(
         report=report,
         today=today,
         rows=rows,
         is_clinical=has_mme(report),
-        findings=_findings(report, rows),
+        findings=_build_findings(report, rows),
         cautions=cautions_of(report, listed),
         similar=similar_to(report, listed),
         late=list(late_pharmacies(report)),
         scale=scale,
         steps=daily_steps(report.fills, scale),
-        both=both,
+        both=overlaps,
         lanes=lanes_of(drugs, scale),
     )
 
 
-def _product(fill: Fill) -> tuple[object, ...]:
-    """Return what two fills of one drug share. Of unknown drugs and compounds only the number tells."""
+def _product_key(fill: Fill) -> tuple[object, ...]:
+    """Return a key that is equal for fills of one product. Unknown drugs and compounds differ only by their NDC."""
     ndc = fill.ndc if fill.is_unknown or fill.is_compound else ""
     return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment(fill)
 
 
-def _note(fill: Fill, report: HistoryReport, both: Sequence[Run]) -> str:
-    high = [one.value for one in report.indicators or () if one.rule == "daily_mme" and fill.no in one.fills]
-    notes = [*remarks(fill, report)]
-    if high and max(high) != fill.mme_per_day:
-        notes.append(f"part of {number(max(high))} MME a day")
-    if fill.drug_class in ("opioid", "benzodiazepine") and any(
-        fill.starts_on <= run.last and run.first <= fill.ends_on for run in both
-    ):
+def _take_consecutive_refills(fill: Fill, future_rows: list[Row]) -> list[Row]:
+    """Remove and return the refills that continue a fill without a gap. ``future_rows`` is sorted by start date."""
+    product = _product_key(fill)
+    last_day = fill.ends_on
+    refills = []
+    for row in list(future_rows):
+        if row.fill.starts_on == last_day + DAY and _product_key(row.fill) == product:
+            last_day = row.fill.ends_on
+            future_rows.remove(row)
+            refills.append(row)
+    return refills
+
+
+def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[Run]) -> str:
+    """Return the remarks on a fill, including its part in a high dose or in an opioid-benzodiazepine overlap."""
+    high_doses = [
+        indicator.value
+        for indicator in report.indicators or ()
+        if indicator.rule == "daily_mme" and fill.no in indicator.fills
+    ]
+    notes = list(remarks(fill, report))
+    if high_doses and max(high_doses) != fill.mme_per_day:
+        notes.append(f"part of {number(max(high_doses))} MME a day")
+    can_overlap = fill.drug_class in ("opioid", "benzodiazepine")
+    if can_overlap and any(fill.starts_on <= run.last and run.first <= fill.ends_on for run in overlaps):
         notes.append("overlap")
-    notes += ["private pay"] if fill.payment == "Private pay" else []
+    if fill.payment == "Private pay":
+        notes.append("private pay")
     text = ", ".join(dict.fromkeys(notes))
     return text[:1].upper() + text[1:]
 
 
-def _findings(report: HistoryReport, rows: Sequence[Row]) -> list[Finding]:
+def _build_findings(report: HistoryReport, rows: Sequence[Row]) -> list[Finding]:
     """Return the indicators: those of today first, then the latest."""
-    by_no = {row.fill.no: row for row in rows}
-    found = [
-        Finding(one, _one_of_each([by_no[no] for no in one.fills]), one.last_day >= report.made_on)
-        for one in report.indicators or ()
-    ]
-    return sorted(found, key=lambda one: (not one.is_now, -one.indicator.day.toordinal()))
+    rows_by_number = {row.fill.no: row for row in rows}
+    findings = []
+    for indicator in report.indicators or ():
+        causes = _interleave_drugs([rows_by_number[fill_number] for fill_number in indicator.fills])
+        findings.append(Finding(indicator, causes, is_now=indicator.last_day >= report.made_on))
+    return sorted(findings, key=lambda finding: (not finding.is_now, -finding.indicator.day.toordinal()))
 
 
-def _one_of_each(rows: Sequence[Row]) -> list[Row]:
+def _interleave_drugs(rows: Sequence[Row]) -> list[Row]:
     """Put one fill of each drug first, because a sentence names four at most."""
-    seen: list[str] = []
-    turns = {}
+    seen_drugs: list[str] = []
+    rank_within_drug = {}
     for row in rows:
-        seen.append(row.fill.drug)
-        turns[row.fill.no] = seen.count(row.fill.drug)
-    return sorted(rows, key=lambda row: (turns[row.fill.no], CLASSES.index(row.fill.drug_class)))
+        seen_drugs.append(row.fill.drug)
+        rank_within_drug[row.fill.no] = seen_drugs.count(row.fill.drug)
+    return sorted(rows, key=lambda row: (rank_within_drug[row.fill.no], CLASSES.index(row.fill.drug_class)))

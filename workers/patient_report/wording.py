@@ -1,4 +1,8 @@
-"""Write dates, numbers, names and phones as doctors read them. No date is in digits only."""
+"""Format dates, numbers, names and phone numbers for a patient report. Dates always spell the month.
+
+Most of these functions are also filters of the report's templates. U+00A0 is a no-break space, and U+2007 is a space as
+wide as a digit.
+"""
 
 from __future__ import annotations
 
@@ -15,31 +19,35 @@ Named = Identity | ListedPerson | ReportedPatient | Similar
 
 _MONTHS: Final = tuple("January February March April May June July August September October November December".split())
 _SEXES: Final = {"F": "female", "M": "male", "N": "nonbinary", "X": "sex not specified"}
-_STATE = re.compile(r"\b[A-Z]{2}(?= [0-9]{5})|\b(?:[BCDFGHJKLMNPQRSTVWXZ]{3,}|NE|NW|SE|SW|PO|DEA|NPI|II|III|IV)\b")
+_ABBREVIATION = re.compile(
+    r"\b[A-Z]{2}(?= [0-9]{5})|\b(?:[BCDFGHJKLMNPQRSTVWXZ]{3,}|NE|NW|SE|SW|PO|DEA|NPI|II|III|IV)\b"
+)
+"""Words that stay in capitals: a state before a ZIP code, words without vowels such as CVS, and some others."""
 
 
 def short(day: date) -> str:
-    """Write Dec 7, 2026. A figure space keeps single digits in line."""
+    """Format a date as "Dec 7, 2026" for a table. A single digit is padded, so that dates line up."""
     return f"{_MONTHS[day.month - 1][:3]}\u00a0{day.day:\u2007>2},\u00a0{day.year}"
 
 
 def inline(day: date) -> str:
-    """Write Dec 7, 2026 inside a sentence."""
+    """Format a date as "Dec 7, 2026" for a sentence."""
     return short(day).replace("\u2007", "")
 
 
 def brief(day: date, *, column: bool = False) -> str:
-    """Write Dec 7, where the year is plain."""
-    return short(day)[:-6] if column else inline(day)[:-6]
+    """Format a date as "Dec 7", for places where the year is obvious. ``column`` pads it for a table."""
+    with_year = short(day) if column else inline(day)
+    return with_year[: -len(", 2026")]
 
 
 def long(day: date, today: date) -> str:
-    """Write December 7, as in a sentence. Another year than this one is named."""
+    """Format a date as "December 7". The year is added unless it is the current one."""
     return f"{_MONTHS[day.month - 1]}\u00a0{day.day}" + (f",\u00a0{day.year}" if day.year != today.year else "")
 
 
 def span(first: date, last: date, today: date) -> str:
-    """Write May 8–17, or September 28 – October 4."""
+    """Format a period as "May 8–17" or "September 28 – October 4"."""
     if first == last:
         return long(first, today)
     if (first.year, first.month) != (last.year, last.month):
@@ -48,29 +56,33 @@ def span(first: date, last: date, today: date) -> str:
 
 
 def count(number: int, one: str, many: str = "") -> str:
-    """Write 1 day, 2 days, with a space that does not break."""
+    """Return "1 day" or "2 days", with a no-break space. ``one`` is the singular, and ``many`` an irregular plural."""
     return counted(number, one, many).replace(" ", "\u00a0", 1)
 
 
 def number(value: float | None, *, digits: int = 1) -> str:
-    """Write 45, or 22.5."""
+    """Format a number without trailing zeros, such as "45" or "22.5"."""
     return "" if value is None else f"{value:,.{digits}f}".rstrip("0").removesuffix(".")
 
 
 def comparison(person: ListedPerson | Similar) -> str:
-    """Write which facts agree and which differ. Earlier releases did not store that."""
+    """List the attributes in which a similar patient agrees and differs. Earlier releases did not store them."""
     sides = ("Agrees", person.agrees), ("Differs", person.differs)
-    return " ".join(f"{title}: {', '.join(facts)}." for title, facts in sides if facts)
+    return " ".join(f"{title}: {', '.join(attributes)}." for title, attributes in sides if attributes)
 
 
 def among_listed(person: ListedPerson) -> str:
-    """Write how a person of a list compares with the others. Without a ``likeness``, the facts are about the search."""
-    facts = comparison(person) if person.likeness else ""
-    return f"Resembles another record here. {facts}" if facts else ""
+    """Describe how a candidate patient compares with the other candidates.
+
+    That comparison exists only if ``likeness`` is set. Otherwise, ``agrees`` and ``differs`` refer to the search
+    criteria.
+    """
+    text = comparison(person) if person.likeness else ""
+    return f"Resembles another record here. {text}" if text else ""
 
 
 def within(name: str) -> str:
-    """Write a drug's name inside a sentence: oxycodone."""
+    """Lowercase a drug's name for use inside a sentence, unless it begins with an abbreviation."""
     return name[:1].lower() + name[1:] if name[1:2].islower() else name
 
 
@@ -80,13 +92,15 @@ def sex(code: str) -> str:
 
 
 def readable(text: str) -> str:
-    """Write ELM STREET PHARMACY as Elm Street Pharmacy. Text that has small letters stays as it is."""
+    """Convert "ELM STREET PHARMACY" to "Elm Street Pharmacy". Text that has lowercase letters is unchanged."""
     if text != text.upper():
         return text
-    kept = {match.start(): match[0] for match in _STATE.finditer(text)}
-    written = re.sub(r"[^\W\d_]+", lambda word: kept.get(word.start(), word[0].capitalize()), text)
-    written = re.sub(r"\bMc([a-z])", lambda found: f"Mc{found[1].upper()}", written)
-    return re.sub(r"['’]S\b", "'s", written)
+    abbreviations_by_position = {match.start(): match[0] for match in _ABBREVIATION.finditer(text)}
+    title_case = re.sub(
+        r"[^\W\d_]+", lambda word: abbreviations_by_position.get(word.start(), word[0].capitalize()), text
+    )
+    title_case = re.sub(r"\bMc([a-z])", lambda match: f"Mc{match[1].upper()}", title_case)
+    return re.sub(r"['’]S\b", "'s", title_case)
 
 
 def full_name(one: Named) -> str:
@@ -98,7 +112,9 @@ def patient_name(one: Named) -> str:
     """Write Maria Ann Sample, or Rex, an animal of Toni Cedar."""
     if one.animal_name is None:
         return full_name(one)
-    return f"{readable(one.animal_name) + ', an' if one.animal_name else 'An'} animal of {full_name(one)}"
+    if not one.animal_name:
+        return f"An animal of {full_name(one)}"
+    return f"{readable(one.animal_name)}, an animal of {full_name(one)}"
 
 
 def phone(text: str) -> str:
@@ -114,11 +130,13 @@ def zip_code(text: str) -> str:
 
 def breakable(text: str) -> Markup:
     """Write Hydrocodone/acetaminophen so that a narrow screen breaks it at the slash."""
-    written = re.sub(r"(?<=[a-z]{3})/(?=[A-Za-z]{3})", "/<wbr>", escape(text))
-    return Markup(written)  # noqa: S704 - the text was escaped
+    html = re.sub(r"(?<=[a-z]{3})/(?=[A-Za-z]{3})", "/<wbr>", escape(text))
+    return Markup(html)  # noqa: S704 - the text was escaped
 
 
 def css_text(text: str) -> Markup:
     """Write any text as a CSS string, for the head of each printed page. Nothing in a name can end the string."""
-    written = "".join(sign if sign.isascii() and sign.isalnum() else f"\\{ord(sign):x} " for sign in text)
-    return Markup(f'"{written}"')  # noqa: S704 - each sign that means something in CSS or HTML is written as its number
+    escaped = "".join(
+        character if character.isascii() and character.isalnum() else f"\\{ord(character):x} " for character in text
+    )
+    return Markup(f'"{escaped}"')  # noqa: S704 - every special character of CSS and HTML is escaped
